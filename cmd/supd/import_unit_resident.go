@@ -59,7 +59,7 @@ func (m *unitMove) findResidentDirs(ctx context.Context) error {
 // coverOldPaths keeps the files of the unit's own server, which the mounts would hide.
 func (m *unitMove) coverOldPaths(context.Context) error {
 	for _, d := range m.Dirs {
-		kept, err := d.SetFilesAside()
+		kept, err := d.SetFilesAside(d.Source)
 		if kept != "" {
 			fmt.Fprintf(m.stderr, "warning: the member keeps its own data. The files that were in %s are now in %s\n", d.Path, kept)
 		}

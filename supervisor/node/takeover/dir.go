@@ -141,13 +141,20 @@ func (d *Dir) show(path string) error {
 	if err := errors.Join(detach(path), os.MkdirAll(path, 0o755)); err != nil {
 		return err
 	}
+
+	// While the volume was away, a package or an operator may have filled the path. The mount must not hide those files, but
+	// it matters more than they do, so a failure to move them does not prevent it.
+	var asideErr error
+	if hasNewFiles(path) {
+		_, asideErr = d.SetFilesAside(path)
+	}
 	if err := d.leaveNote(path); err != nil {
 		return err
 	}
 	if err := unix.Mount(d.Data, path, "", unix.MS_BIND, ""); err != nil {
 		return fmt.Errorf("cannot mount %s at %s: %w", d.Data, path, err)
 	}
-	return nil
+	return asideErr
 }
 
 // noteName is the one file in the directory that a volume covers. A snapshot of the disk has no mounts, and shows only that file.
@@ -200,19 +207,19 @@ func asidePath(path string) string {
 // SetFilesAside empties an old path that does not show the volume yet, and returns the directory that has its files, or "".
 // On a host to which the member has moved, the package has put its own data there, which the mount would otherwise hide.
 // The path itself stays, because a running member has its volume mounted there.
-func (d *Dir) SetFilesAside() (string, error) {
-	entries, err := os.ReadDir(d.Source)
+func (d *Dir) SetFilesAside(path string) (string, error) {
+	entries, err := os.ReadDir(path)
 	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return e.Name() == noteName })
-	if err != nil || len(entries) == 0 || isSameFile(d.Data, d.Source) {
+	if err != nil || len(entries) == 0 || isSameFile(d.Data, path) {
 		return "", err
 	}
 
-	aside := asidePath(d.Source)
+	aside := asidePath(path)
 	if err := durable.MkdirAll(aside, 0o700); err != nil {
 		return "", err
 	}
 	for _, entry := range entries {
-		if err := rename(filepath.Join(d.Source, entry.Name()), filepath.Join(aside, entry.Name())); err != nil {
+		if err := rename(filepath.Join(path, entry.Name()), filepath.Join(aside, entry.Name())); err != nil {
 			return aside, err
 		}
 	}

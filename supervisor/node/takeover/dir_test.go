@@ -41,6 +41,16 @@ func TestReturnKeepsAllFilesWhenRepeated(t *testing.T) {
 	}
 }
 
+func TestAMountDoesNotHideFilesThatArrivedWhileTheVolumeWasAway(t *testing.T) {
+	d := importedDir(t)
+	if err := errors.Join(d.show(d.Source), unmount(d.Source)); err != nil {
+		t.Fatal(err)
+	}
+	if found, err := filepath.Glob(d.Source + ".supd-*/new"); len(found) != 1 {
+		t.Errorf("found %q (%v) beside the old path, want the new file", found, err)
+	}
+}
+
 func TestReturnNeedsTheVolumesDisk(t *testing.T) {
 	d := importedDir(t)
 	d.Data = t.TempDir() + "/unmounted/data"
