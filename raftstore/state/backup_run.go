@@ -221,7 +221,8 @@ func (t *tx) saveBackup(old *Set, r BackupRecord) {
 }
 
 // mayHaveLostData reports whether m, which is about to start, gets empty volumes that no other member can fill. A member that has lost its
-// volumes needs a healthy member to copy from. A new member has lost nothing, so it counts only if no other member has any data.
+// volumes needs a healthy member to copy from. A new member has lost nothing, so it counts only if no reachable node has
+// the data of another member.
 func (t *tx) mayHaveLostData(s *Set, m *Member) bool {
 	isNew := func(member *Member) bool { return member.Epoch == 0 && member.VolumesState == VolumesNew }
 	if startsEmpty := m.Fresh || isNew(m); !startsEmpty || !t.HasVolumes(s, m.Ordinal) {
@@ -233,10 +234,14 @@ func (t *tx) mayHaveLostData(s *Set, m *Member) bool {
 		healthy, _, _ := t.Healthy(other)
 		return healthy
 	}
+	hasReachableData := func(other *Member) bool {
+		n := t.Node(other.Node)
+		return !isNew(other) && n != nil && n.State == spec.NodeReady
+	}
 	if m.Fresh {
 		return !slices.ContainsFunc(others, isHealthy)
 	}
-	return xslices.Count(others, isNew) == len(others)
+	return !slices.ContainsFunc(others, hasReachableData)
 }
 
 // holdBackupsAfterLoss is called with the record that m had before its start. If the set has lost its data, as after a dead host, its

@@ -250,6 +250,16 @@ func TestABackupWaitsForAUserOnceTheSetHasLostItsData(t *testing.T) {
 			})
 			b.converge()
 		}, false},
+		"the set grows while its member's host is dead": {1, func(b *fixture) {
+			b.lose(b.member(0).Node)
+			b.mustSet(2, "a", func(s *spec.StatefulSetSpec) {
+				withBackup("")(s)
+				s.PodManagementPolicy = spec.Parallel
+			})
+			b.converge()
+			b.do(&state.AbandonVolume{Namespace: "default", Name: "data-web-0"})
+			b.converge()
+		}, true},
 		"other members have the data": {3, replaceVolume, false},
 	} {
 		t.Run(name, func(t *testing.T) {
