@@ -44,6 +44,24 @@ func TestMissingVolumeCanBeAbandoned(t *testing.T) {
 	}
 }
 
+// A member that needs a new volume is still assigned to its node, but must not count there against itself.
+func TestAMemberGetsItsNewVolumeOnItsOwnNodeIfAllOthersAreTaken(t *testing.T) {
+	t.Parallel()
+	for _, maxPerNode := range []int{0, 1} {
+		b := newFixture(t, "n1", "n2", "n3")
+		b.running(3)
+		b.mustSet(3, "a", func(s *spec.StatefulSetSpec) { s.Placement.MaxPerNode = maxPerNode })
+		own := b.member(2).Node
+		b.seeVolume(b.v.Volume("default", "data-web-2"), state.VolumeTrouble, spec.ReasonVolumeMissing)
+		b.do(&state.AbandonVolume{Namespace: "default", Name: "data-web-2", Missing: true})
+		b.report(spec.MemberStopped, 2)
+
+		if did := b.settle(); strings.Join(did, ", ") != "TakeOver, start 2" || b.member(2).Node != own {
+			t.Errorf("maxPerNode %d: the plan did %v on %s, want a takeover and a start on %s", maxPerNode, did, b.member(2).Node, own)
+		}
+	}
+}
+
 // A desired ordinal that is not assigned to a node counts as unhealthy. It blocks a scale-down until a user accepts it as
 // lost.
 func TestUnplacedHoldsScaleDown(t *testing.T) {

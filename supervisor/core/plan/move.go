@@ -62,9 +62,7 @@ func (p *planner) moveTarget(w *setPlan, m *state.Member, move state.Move) (node
 	}
 
 	// Compare the nodes as they will be once this move and those in progress have finished.
-	after := w.arriving(m)
-	after[m.Node]--
-	return p.best(w, fit, after).Name, ""
+	return p.best(w, m.Ordinal, fit, w.arriving(m)).Name, ""
 }
 
 // changesClassInPlace reports whether a move without a named destination stays on m's node. That is so if the definition names another

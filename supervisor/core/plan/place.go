@@ -309,7 +309,7 @@ func (p *planner) node(w *setPlan, ordinal int, sofar placed, not string) (n *st
 	if len(fit) == 0 {
 		return nil, spec.ReasonNoNode, "no eligible node has imported the service, so " + w.set.OldPathsAdvice(ordinal)
 	}
-	return p.best(w, fit, sofar), "", ""
+	return p.best(w, ordinal, fit, sofar), "", ""
 }
 
 // importAdvice continues the message of an imported ordinal without a node. Its placement admits a new host only after an import.
@@ -369,7 +369,7 @@ func (p *planner) disallowed(w *setPlan, ordinal int, n *state.Node, sofar place
 	if why := p.againstAffinity(w, ordinal, n, sofar); why != "" {
 		return why
 	}
-	if pl.MaxPerNode > 0 && p.membersOn(w, n.Name, sofar) >= pl.MaxPerNode {
+	if pl.MaxPerNode > 0 && p.othersOn(w, ordinal, n.Name, sofar) >= pl.MaxPerNode {
 		return "maxPerNode limit of " + strconv.Itoa(pl.MaxPerNode) + " reached"
 	}
 	return p.portConflict(w, ordinal, n)
@@ -381,18 +381,18 @@ func (p *planner) disallowed(w *setPlan, ordinal int, n *state.Node, sofar place
 //   - the fewest members of this set on the node itself,
 //   - for a set that restores another set's archive, the fewest members that take the writes of that original,
 //   - the fewest members of all sets.
-func (p *planner) best(w *setPlan, fit []*state.Node, sofar placed) *state.Node {
+func (p *planner) best(w *setPlan, ordinal int, fit []*state.Node, sofar placed) *state.Node {
 	label, inDomain := w.set.Spec.Placement.Spread, map[string]int{}
 	if label != "" && label != "node" {
 		for n := range p.view.Nodes() {
-			inDomain[n.Domain(label)] += p.membersOn(w, n.Name, sofar)
+			inDomain[n.Domain(label)] += p.othersOn(w, ordinal, n.Name, sofar)
 		}
 	}
 	originals := p.originalsOf(w.set)
 	return slices.MinFunc(fit, func(a, b *state.Node) int {
 		return cmp.Or(
 			inDomain[a.Domain(label)]-inDomain[b.Domain(label)],
-			p.membersOn(w, a.Name, sofar)-p.membersOn(w, b.Name, sofar),
+			p.othersOn(w, ordinal, a.Name, sofar)-p.othersOn(w, ordinal, b.Name, sofar),
 			originals[a.Name]-originals[b.Name],
 			p.load(a)-p.load(b),
 		)
@@ -423,12 +423,17 @@ func (p *planner) originalsOf(s *state.Set) map[string]int {
 	return count
 }
 
-// membersOn counts the set's members on a node.
-func (p *planner) membersOn(w *setPlan, node string, sofar placed) int {
+// othersOn counts the set's members on a node, except the ordinal that is being assigned. A member that needs a new volume still has
+// its old node, and would otherwise keep itself off that node.
+func (p *planner) othersOn(w *setPlan, ordinal int, node string, sofar placed) int {
 	if w.onNode == nil {
 		w.onNode = maps.Collect(p.view.SetNodes(w.set.Meta.Namespace, w.set.Meta.Name))
 	}
-	return w.onNode[node] + sofar[node]
+	count := w.onNode[node] + sofar[node]
+	if own := memberAt(w.members, ordinal); own != nil && own.Node == node {
+		count--
+	}
+	return count
 }
 
 // load counts the members of all sets on a node.

@@ -42,18 +42,18 @@ func Crowded(v *state.View, s *state.Set, f Facts) (m *state.Member, free *state
 	tried := map[string]bool{}
 	for _, m := range slices.Backward(w.wanted) {
 		own := v.Node(m.Node)
-		if tried[m.Node] || !p.nodeReady(m) || p.membersOn(w, m.Node, nil) < 2 {
+		if tried[m.Node] || !p.nodeReady(m) || p.othersOn(w, m.Ordinal, m.Node, nil) == 0 {
 			continue
 		}
 		tried[m.Node] = true
 
 		fit := []*state.Node{own}
 		for n := range v.Nodes() {
-			if p.membersOn(w, n.Name, nil) == 0 && p.unfit(w, m.Ordinal, n, nil) == "" {
+			if p.othersOn(w, m.Ordinal, n.Name, nil) == 0 && p.unfit(w, m.Ordinal, n, nil) == "" {
 				fit = append(fit, n)
 			}
 		}
-		if best := p.best(w, fit, placed{m.Node: -1}); best != own {
+		if best := p.best(w, m.Ordinal, fit, nil); best != own {
 			return m, best
 		}
 	}
