@@ -1,6 +1,8 @@
 package engine_test
 
 import (
+	"bytes"
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -78,9 +80,10 @@ func TestAmbiguousOrphanEndsWithTheLastProcess(t *testing.T) {
 			t.Parallel()
 			r, _, helper := startAmbiguousDaemon(t)
 			if c.newKeeper {
+				// A search during the sidecar's start may have written the file already, with only the sidecar in it.
 				eventually(t, "the helper is recorded", func() bool {
-					st, err := os.Stat(filepath.Join(r.dir, "escaped.json"))
-					return err == nil && st.Size() > 0
+					recorded, err := os.ReadFile(filepath.Join(r.dir, "escaped.json"))
+					return err == nil && bytes.Contains(recorded, fmt.Appendf(nil, `"pid":%d,`, helper))
 				})
 				r.crash()
 				r.up()
