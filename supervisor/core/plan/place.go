@@ -33,11 +33,16 @@ func (p *planner) reserve(w *setPlan) {
 		if w.member(o) != nil || p.view.Member(w.set.Meta.Namespace, w.set.Meta.Name, o) != nil {
 			continue
 		}
-		if slot, ok := p.slot(w, o, sofar, ""); ok {
-			sofar[slot.Node]++
-			slots = append(slots, slot)
-			aside = aside || p.setsAside(w, o)
+		slot, ok := p.slot(w, o, sofar, "")
+		if !ok {
+			continue
 		}
+		if p.awaitsSilentNode(w, slot, sofar) {
+			return
+		}
+		sofar[slot.Node]++
+		slots = append(slots, slot)
+		aside = aside || p.setsAside(w, o)
 	}
 
 	each := 1 + len(w.set.Spec.Volumes) + len(p.wantedPorts(w.set))
@@ -53,6 +58,24 @@ func (p *planner) reserve(w *setPlan) {
 		}
 		p.propose(c)
 	}
+}
+
+// awaitsSilentNode adds a wait if a node that is silent, but still Ready, would spread the set better than the slot does. Nodes are silent
+// for a moment after each election or restart of supd, and a member stays with its data, so the set would remain crowded. The wait ends
+// when the node responds or becomes Suspect.
+func (p *planner) awaitsSilentNode(w *setPlan, slot state.Slot, sofar placed) bool {
+	if tied, _ := p.volumeNode(w, slot.Ordinal); tied != "" {
+		return false
+	}
+	for n := range p.view.Nodes() {
+		isOnlySilent := p.unavailable(n) == justSilent && p.disallowed(w, slot.Ordinal, n, sofar) == ""
+		if isOnlySilent && p.bySpread(w, slot.Ordinal, sofar)(n, p.view.Node(slot.Node)) < 0 {
+			p.wait(w.set, spec.MemberName(w.set.Meta.Name, slot.Ordinal), spec.ReasonNodeSilent,
+				"is waiting for node %s to respond or become Suspect, because that node would spread the set better", n.Name)
+			return true
+		}
+	}
+	return false
 }
 
 // skipsTrash reports whether v is in the trash and a new volume may take its name. A scale-up then need not wait, and v
@@ -339,6 +362,9 @@ func (p *planner) unfit(w *setPlan, ordinal int, n *state.Node, sofar placed) st
 	return p.disallowed(w, ordinal, n, sofar)
 }
 
+// justSilent is why a node that is Ready in the log may be unavailable.
+const justSilent = "no response in the last second"
+
 // unavailable returns why a node gets no new members of any set now, or "". Besides nodes that are not Ready or are cordoned, that
 // includes a node that has just stopped responding or reporting, because it might never start a member that is assigned to it.
 func (p *planner) unavailable(n *state.Node) string {
@@ -348,7 +374,7 @@ func (p *planner) unavailable(n *state.Node) string {
 	case n.Cordoned:
 		return "cordoned"
 	case p.factsOf(n.Name).silent:
-		return "no response in the last second"
+		return justSilent
 	case p.factsOf(n.Name).impaired:
 		return "not reporting its members"
 	}
@@ -382,21 +408,26 @@ func (p *planner) disallowed(w *setPlan, ordinal int, n *state.Node, sofar place
 //   - for a set that restores another set's archive, the fewest members that take the writes of that original,
 //   - the fewest members of all sets.
 func (p *planner) best(w *setPlan, ordinal int, fit []*state.Node, sofar placed) *state.Node {
+	bySpread, originals := p.bySpread(w, ordinal, sofar), p.originalsOf(w.set)
+	return slices.MinFunc(fit, func(a, b *state.Node) int {
+		return cmp.Or(bySpread(a, b), originals[a.Name]-originals[b.Name], p.load(a)-p.load(b))
+	})
+}
+
+// bySpread orders nodes by the first two criteria of best.
+func (p *planner) bySpread(w *setPlan, ordinal int, sofar placed) func(a, b *state.Node) int {
 	label, inDomain := w.set.Spec.Placement.Spread, map[string]int{}
 	if label != "" && label != "node" {
 		for n := range p.view.Nodes() {
 			inDomain[n.Domain(label)] += p.othersOn(w, ordinal, n.Name, sofar)
 		}
 	}
-	originals := p.originalsOf(w.set)
-	return slices.MinFunc(fit, func(a, b *state.Node) int {
+	return func(a, b *state.Node) int {
 		return cmp.Or(
 			inDomain[a.Domain(label)]-inDomain[b.Domain(label)],
 			p.othersOn(w, ordinal, a.Name, sofar)-p.othersOn(w, ordinal, b.Name, sofar),
-			originals[a.Name]-originals[b.Name],
-			p.load(a)-p.load(b),
 		)
-	})
+	}
 }
 
 // originalsOf applies to a set that restores the archive of another set. It counts, by node, the members that take the writes of that

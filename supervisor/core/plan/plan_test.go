@@ -557,6 +557,30 @@ func TestReleasedVolumeIsEmptiedAtItsDeadline(t *testing.T) {
 	b.expect("EmptyVolume")
 }
 
+// Every other node is silent for a moment after an election, and so is a node whose supd restarts.
+func TestBriefSilenceDoesNotCrowdANewSet(t *testing.T) {
+	t.Parallel()
+	besideSilentNodes := func() *fixture {
+		b := newFixture(t, "n1", "n2", "n3")
+		b.silent["n2"], b.silent["n3"] = true, true
+		b.mustSet(3, "a", nil)
+		b.expect()
+		b.waitsFor("web-1 NodeSilent")
+		return b
+	}
+
+	b := besideSilentNodes()
+	b.silent["n2"] = false
+	b.expect()
+	b.silent["n3"] = false
+	b.expect("reserve 0@n1 1@n2 2@n3", "start 0")
+
+	b = besideSilentNodes()
+	b.silent["n2"] = false
+	b.do(&state.SetNode{Name: "n3", State: spec.NodeSuspect, IfGeneration: b.v.Node("n3").Generation})
+	b.expect("reserve 0@n1 1@n2 2@n1", "start 0")
+}
+
 // A node that died a moment ago still looks Ready in the log. A member that started there would be tied to it.
 func TestNothingNewOnASilentNode(t *testing.T) {
 	t.Parallel()
