@@ -33,6 +33,9 @@ func (p *planner) takeOver(w *setPlan) {
 		if !ok {
 			continue // slot has added its wait
 		}
+		if p.view.HasVolumes(w.set, m.Ordinal) && p.awaitsSilentNode(w, slot, sofar) {
+			continue
+		}
 		sofar[slot.Node]++
 
 		c := &state.TakeOver{Namespace: m.Namespace, Set: m.Set, IfEpoch: m.Epoch, IfGeneration: m.Generation, Slot: slot, Misplaced: misplaced}

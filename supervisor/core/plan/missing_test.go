@@ -62,6 +62,23 @@ func TestAMemberGetsItsNewVolumeOnItsOwnNodeIfAllOthersAreTaken(t *testing.T) {
 	}
 }
 
+func TestANewVolumeWaitsForABrieflySilentNodeThatSpreadsTheSetBetter(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t, "n1", "n2", "n3")
+	b.running(2)
+	b.seeVolume(b.v.Volume("default", "data-web-1"), state.VolumeTrouble, spec.ReasonVolumeMissing)
+	b.do(&state.AbandonVolume{Namespace: "default", Name: "data-web-1", Missing: true})
+	b.do(&state.CordonNode{Name: b.member(1).Node, Cordon: true})
+	b.report(spec.MemberStopped, 1)
+
+	b.silent["n3"] = true
+	b.expect()
+	b.silent["n3"] = false
+	if b.expect("TakeOver", "start 1"); b.member(1).Node != "n3" {
+		t.Errorf("web-1 is on %s, want n3", b.member(1).Node)
+	}
+}
+
 // A desired ordinal that is not assigned to a node counts as unhealthy. It blocks a scale-down until a user accepts it as
 // lost.
 func TestUnplacedHoldsScaleDown(t *testing.T) {

@@ -62,7 +62,12 @@ func (p *planner) moveTarget(w *setPlan, m *state.Member, move state.Move) (node
 	}
 
 	// Compare the nodes as they will be once this move and those in progress have finished.
-	return p.best(w, m.Ordinal, fit, w.arriving(m)).Name, ""
+	arriving := w.arriving(m)
+	best := p.best(w, m.Ordinal, fit, arriving).Name
+	if rival := p.silentRival(w, m.Ordinal, best, arriving); rival != "" && move.To == "" {
+		return "", "node " + rival + " would spread the set better, but has not responded in the last second"
+	}
+	return best, ""
 }
 
 // changesClassInPlace reports whether a move without a named destination stays on m's node. That is so if the definition names another

@@ -282,6 +282,7 @@ func TestMoveTarget(t *testing.T) {
 		{name: "the requested node", move: state.Move{To: "n1"}, want: "n1"},
 		{name: "a rebuild in place", move: state.Move{To: "n2", Rebuild: true}, change: onePerNode, want: "n2"},
 		{name: "a silent node", prepare: func(b *fixture) { b.silent["n3"] = true }, want: "n4"},
+		{name: "all free nodes are silent", prepare: func(b *fixture) { b.silent["n3"], b.silent["n4"] = true, true }, want: "node n3 would spread the set better"},
 		{name: "another member is moving to the first free node", prepare: func(b *fixture) { b.do(b.moveOf(0, "n3")) }, want: "n4"},
 		{name: "maxPerNode", move: state.Move{To: "n1"}, change: onePerNode, want: "not eligible (n1: maxPerNode limit of 1 reached)"},
 		{name: "spread", change: func(s *spec.StatefulSetSpec) { s.Placement.Spread = "rack" }, prepare: label("rack", "a", "b", "a", "b"), want: "n4"},

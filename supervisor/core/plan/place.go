@@ -60,22 +60,29 @@ func (p *planner) reserve(w *setPlan) {
 	}
 }
 
-// awaitsSilentNode adds a wait if a node that is silent, but still Ready, would spread the set better than the slot does. Nodes are silent
-// for a moment after each election or restart of supd, and a member stays with its data, so the set would remain crowded. The wait ends
-// when the node responds or becomes Suspect.
-func (p *planner) awaitsSilentNode(w *setPlan, slot state.Slot, sofar placed) bool {
-	if tied, _ := p.volumeNode(w, slot.Ordinal); tied != "" {
-		return false
-	}
+// silentRival returns a node that is silent, but still Ready, and would spread the set better than chosen, or "". Nodes are silent for a
+// moment after each election or restart of supd. A member stays with its data, so a choice without them would leave the set crowded.
+// Callers wait until the node responds or becomes Suspect.
+func (p *planner) silentRival(w *setPlan, ordinal int, chosen string, sofar placed) string {
 	for n := range p.view.Nodes() {
-		isOnlySilent := p.unavailable(n) == justSilent && p.disallowed(w, slot.Ordinal, n, sofar) == ""
-		if isOnlySilent && p.bySpread(w, slot.Ordinal, sofar)(n, p.view.Node(slot.Node)) < 0 {
-			p.wait(w.set, spec.MemberName(w.set.Meta.Name, slot.Ordinal), spec.ReasonNodeSilent,
-				"is waiting for node %s to respond or become Suspect, because that node would spread the set better", n.Name)
-			return true
+		isOnlySilent := p.unavailable(n) == justSilent && p.disallowed(w, ordinal, n, sofar) == ""
+		if isOnlySilent && p.bySpread(w, ordinal, sofar)(n, p.view.Node(chosen)) < 0 {
+			return n.Name
 		}
 	}
-	return false
+	return ""
+}
+
+// awaitsSilentNode adds a wait if a slot has a silentRival, unless data ties the ordinal to its node.
+func (p *planner) awaitsSilentNode(w *setPlan, slot state.Slot, sofar placed) bool {
+	tied, _ := p.volumeNode(w, slot.Ordinal)
+	rival := p.silentRival(w, slot.Ordinal, slot.Node, sofar)
+	if tied != "" || rival == "" {
+		return false
+	}
+	p.wait(w.set, spec.MemberName(w.set.Meta.Name, slot.Ordinal), spec.ReasonNodeSilent,
+		"is waiting for node %s to respond or become Suspect, because that node would spread the set better", rival)
+	return true
 }
 
 // skipsTrash reports whether v is in the trash and a new volume may take its name. A scale-up then need not wait, and v
