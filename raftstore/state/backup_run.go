@@ -222,7 +222,7 @@ func (t *tx) saveBackup(old *Set, r BackupRecord) {
 
 // mayHaveLostData reports whether m, which is about to start, gets empty volumes that no other member can fill. A member that has lost its
 // volumes needs a healthy member to copy from. A new member has lost nothing, so it counts only if no reachable node has
-// the data of another member.
+// the intact data of another member.
 func (t *tx) mayHaveLostData(s *Set, m *Member) bool {
 	isNew := func(member *Member) bool { return member.Epoch == 0 && member.VolumesState == VolumesNew }
 	if startsEmpty := m.Fresh || isNew(m); !startsEmpty || !t.HasVolumes(s, m.Ordinal) {
@@ -236,7 +236,8 @@ func (t *tx) mayHaveLostData(s *Set, m *Member) bool {
 	}
 	hasReachableData := func(other *Member) bool {
 		n := t.Node(other.Node)
-		return !isNew(other) && n != nil && n.State == spec.NodeReady
+		hasTrouble := slices.ContainsFunc(t.MemberVolumes(other.Namespace, other.Set, other.Ordinal), func(v *Volume) bool { return v.Reason != "" })
+		return !isNew(other) && n != nil && n.State == spec.NodeReady && !hasTrouble
 	}
 	if m.Fresh {
 		return !slices.ContainsFunc(others, isHealthy)

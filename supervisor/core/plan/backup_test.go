@@ -260,6 +260,14 @@ func TestABackupWaitsForAUserOnceTheSetHasLostItsData(t *testing.T) {
 			b.do(&state.AbandonVolume{Namespace: "default", Name: "data-web-0"})
 			b.converge()
 		}, true},
+		"the set grows while its member's directory is missing": {1, func(b *fixture) {
+			b.seeVolume(b.v.Volume("default", "data-web-0"), state.VolumeTrouble, spec.ReasonVolumeMissing)
+			b.mustSet(2, "a", func(s *spec.StatefulSetSpec) {
+				withBackup("")(s)
+				s.PodManagementPolicy = spec.Parallel
+			})
+			b.converge()
+		}, true},
 		"other members have the data": {3, replaceVolume, false},
 	} {
 		t.Run(name, func(t *testing.T) {
