@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"path/filepath"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -137,6 +138,37 @@ func TestNextRunReportsEarlierStart(t *testing.T) {
 		}
 		if got := w.keeper.did(); len(got) != 0 {
 			t.Errorf("got keeper calls %v, want none", got)
+		}
+	})
+}
+
+func TestAnAbandonedVolumeWithoutADirectoryCanBeReleased(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T, w *fixture) {
+		w.put(withVolume, sleeper("main"))
+		w.reserve(1)
+		w.start(0)
+		defer w.running(nil)()
+		settle(2 * time.Second)
+		w.stop(0)
+		settle(time.Second)
+
+		vol := w.View().Volume("default", "data-web-0")
+		if err := os.RemoveAll(filepath.Dir(vol.Path)); err != nil {
+			t.Fatal(err)
+		}
+		w.start(0)
+		settle(2 * time.Second)
+		w.apply(&state.AbandonVolume{Namespace: "default", Name: vol.Name(), Missing: true})
+		settle(2 * time.Second)
+
+		name := vol.Name() + "." + vol.UID[:min(8, len(vol.UID))]
+		w.apply(&state.ReleaseVolume{Namespace: "default", Name: name, At: time.Now()})
+		settle(2 * time.Second)
+		w.apply(&state.EmptyVolume{Namespace: "default", Name: name, UID: vol.UID, IfGeneration: w.View().Volume("default", name).Generation})
+		settle(2 * time.Second)
+		if left := w.View().Volume("default", name); left != nil {
+			t.Errorf("the record is still there: %+v", left)
 		}
 	})
 }

@@ -173,23 +173,24 @@ func (t *trash) do(ctx context.Context, v *state.View, s reconcile.VolumeStep) e
 	switch s.Do {
 	case state.VolumeTrashed:
 		t.sizes.beforeTrash(ctx, v, s.Volume)
-		return unlessLost(pool, c, pool.Trash(c))
+		return unlessLost(s.Volume, pool, c, pool.Trash(c))
 	case state.VolumeRestored:
 		return pool.Restore(c)
 	case state.VolumeMarked:
 		return pool.Abandon(c, "abandoned by an operator at "+s.Volume.AbandonedAt.Format(time.RFC3339))
 	default:
-		if err := unlessLost(pool, c, pool.Empty(ctx, c)); err != nil {
+		if err := unlessLost(s.Volume, pool, c, pool.Empty(ctx, c)); err != nil {
 			return err
 		}
 		return t.opts.forgetMade(c.UID)
 	}
 }
 
-// unlessLost drops the error of a release whose directory was on a disk that an administrator has replaced. Find fails
-// unless the class has its accepted disk. If the old one returns, its directories are found again.
-func unlessLost(pool *volumes.Pool, c volumes.Claim, err error) error {
-	if c.Class == "" || !errors.Is(err, volumes.ErrMissing) {
+// unlessLost drops the error of a release whose directory an administrator has given up, by abandoning the volume or by replacing the
+// disk of its class. Find fails unless the class has its accepted disk. If the directory returns, it is found again.
+func unlessLost(vol *state.Volume, pool *volumes.Pool, c volumes.Claim, err error) error {
+	mayBeGivenUp := c.Class != "" || !vol.AbandonedAt.IsZero()
+	if !mayBeGivenUp || !errors.Is(err, volumes.ErrMissing) {
 		return err
 	}
 	if _, exists, findErr := pool.Find(c); exists || findErr != nil {

@@ -55,7 +55,7 @@ var mutations = []mutation{
 		edits: []edit{
 			{"raftstore/state/volume_phase.go", "case v.Phase != spec.VolumeReleasing:", "case v.Phase != spec.VolumeReleasing && v.Phase != spec.VolumeRetained:"},
 			{"raftstore/state/volume_phase.go", "case v.Emptying:", "case v.Emptying || v.Phase == spec.VolumeRetained:"},
-			{"supervisor/agent/storage/trash.go", "\t\tif err := unlessLost(pool, c, pool.Empty(ctx, c)); err != nil {", "\t\t_ = pool.Trash(c)\n\t\tif err := unlessLost(pool, c, pool.Empty(ctx, c)); err != nil {"},
+			{"supervisor/agent/storage/trash.go", "\t\tif err := unlessLost(s.Volume, pool, c, pool.Empty(ctx, c)); err != nil {", "\t\t_ = pool.Trash(c)\n\t\tif err := unlessLost(s.Volume, pool, c, pool.Empty(ctx, c)); err != nil {"},
 		},
 		want: "although it was never released",
 	},
