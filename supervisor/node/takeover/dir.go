@@ -219,11 +219,9 @@ func (d *Dir) SetFilesAside(path string) (string, error) {
 		return "", err
 	}
 	for _, entry := range entries {
-		if err := rename(filepath.Join(path, entry.Name()), filepath.Join(aside, entry.Name())); err != nil {
-			return aside, err
-		}
+		err = errors.Join(err, rename(filepath.Join(path, entry.Name()), filepath.Join(aside, entry.Name())))
 	}
-	return aside, nil
+	return aside, err
 }
 
 // rename syncs both directories, so that a power failure cannot undo a rename that the record already relies on.

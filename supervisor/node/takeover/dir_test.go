@@ -81,6 +81,20 @@ func TestRecreatedPathIsReportedUnlessAMemberMountsIt(t *testing.T) {
 	}
 }
 
+// A restore into the bare path may still be running when the disk returns. Its remaining files would overwrite the volume.
+func TestAReturningDiskDoesNotCoverNewFilesWhileTheUnitIsDown(t *testing.T) {
+	d := &Dir{State: Adopted, Source: t.TempDir(), Data: t.TempDir()}
+	if err := os.WriteFile(d.Source+"/restored", nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	r := &Record{Phase: Imported, Dirs: []*Dir{d}}
+	err := r.follow(t.Context(), Node{Locate: func(_, _ string) string { return d.Data }}, nil, true)
+	if err == nil || !strings.Contains(err.Error(), "has files that are not in the volume") {
+		t.Errorf("got %v, want a report of the files", err)
+	}
+}
+
 func TestAChangeOfMountsOutdatesTheOldPath(t *testing.T) {
 	d := &Dir{State: Adopted, Source: "/srv/disk/old", Data: t.TempDir()}
 	r := &Record{Phase: Imported, Dirs: []*Dir{d}}

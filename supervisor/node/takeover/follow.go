@@ -1,6 +1,7 @@
 package takeover
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -70,7 +71,7 @@ func (r *Record) follow(ctx context.Context, node Node, mounts []mountinfo.Mount
 	if err := r.checkNotReplaced(mounts); err != nil {
 		return err
 	}
-	if err := r.checkStillMounted(mounts); err != nil && isUnitDown {
+	if err := cmp.Or(r.checkStillMounted(mounts), r.checkNotFilled()); err != nil && isUnitDown {
 		return err
 	}
 

@@ -29,15 +29,20 @@ func (r *Record) CheckNotReplaced() error {
 	return r.checkNotReplaced(mounts)
 }
 
-// Remount mounts the old paths that were unmounted while the unit was down. The unit's own commands, such as Debian's ExecStartPost for
+// Remount mounts the old paths that lost their volume while the unit was down. The unit's own commands, such as Debian's ExecStartPost for
 // MariaDB, would otherwise write into the bare mount point before the daemon has noticed the start.
 func (r *Record) Remount(ctx context.Context) error {
 	mounts, err := hostMounts()
-	if err != nil || r.checkStillMounted(mounts) == nil {
+	if isMounted := r.checkStillMounted(mounts) == nil && !slices.ContainsFunc(r.Dirs, r.awaitsMount); err != nil || isMounted {
 		return err
 	}
 	_, err = systemctl.Run(ctx, "start", r.mounter())
 	return err
+}
+
+// awaitsMount reports whether a volume is here, but was not when its old paths were last updated.
+func (r *Record) awaitsMount(d *Dir) bool {
+	return r.Phase == Imported && d.ShownWith == "" && d.IsInVolume()
 }
 
 // hasLostDisk reports whether a volume's disk was unmounted together with its old path, as for a repair. That explains the missing
@@ -69,6 +74,21 @@ func (r *Record) checkStillMounted(mounts []mountinfo.Mount) error {
 		if paths := d.pathsWithoutVolume(mounts); len(paths) > 0 {
 			return fmt.Errorf("%s was unmounted, so a backup of it would miss the data of %s, and a restore into it would have no effect. "+
 				"Run: systemctl start %s", paths[0], r.Service(), spec.ShellWord(r.mounter()))
+		}
+	}
+	return nil
+}
+
+// checkNotFilled fails if an old path has received files while its volume's disk was away. While the unit is down, a restore may still
+// be writing there, and a mount would send the rest of its files into the volume.
+func (r *Record) checkNotFilled() error {
+	for _, d := range r.Dirs {
+		for _, path := range d.oldPaths() {
+			if r.awaitsMount(d) && !isSameFile(d.Data, path) && hasNewFiles(path) {
+				return fmt.Errorf("%s has files that are not in the volume, so a backup of it would miss the data of %s. "+
+					"A restore must replace the files in %s. To set them aside as %[1]s.supd-TIME, as the unit's next start does, run: systemctl start %[4]s",
+					path, r.Service(), d.Data, spec.ShellWord(r.mounter()))
+			}
 		}
 	}
 	return nil
