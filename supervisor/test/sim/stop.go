@@ -183,6 +183,12 @@ func (c *checker) refuses(m *memberRecord, why state.StopReason) bool {
 	return asked && (m.seen.MayStop == nil || m.seen.MayStop.Answer != spec.Yes)
 }
 
+// wouldMixRevisions reports whether a set with the Recreate strategy runs only other revisions than that of m, which is down.
+func (c *checker) wouldMixRevisions(s *setRecord, m *memberRecord) bool {
+	hasOwnRevision := func(other *memberRecord) bool { return !other.down() && spec.SameStart(other.revision, m.revision) }
+	return s.spec.UpdateStrategy.Type == spec.Recreate && !s.paused && !slices.ContainsFunc(c.setMembers(namespace+"/"+m.set), hasOwnRevision)
+}
+
 // needsRepair reports whether a set's members must be repaired now. A stop and a Recreate rollout suspend that, but not
 // while a member refuses them.
 func (c *checker) needsRepair(k string) bool {

@@ -308,6 +308,7 @@ func (c *checker) repairs(k string, starts, keeps map[string]bool) {
 		case c.awaitsFailover(s, m) && !starts[id]:
 			c.fail("S9", "%s has ended with the lease of %s, which is Lost, and is not taken over", id, m.node)
 		case m.stop != nil, m.stoppedForMove, lastStops:
+		case c.wouldMixRevisions(s, m):
 		case s.positions(): // all may have to wait for one
 		case c.unbound(s, m): // its next revision needs a directory that was abandoned
 		case needsRestart && !c.drainStops(m) && !starts[id]:
