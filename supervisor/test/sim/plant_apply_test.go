@@ -28,12 +28,12 @@ func plantsInApply() []plant {
 		{name: "a restore reuses epochs", by: []string{"S2"}, from: 9, apply: restoresEpochs},
 		{name: "a restore restarts running members", by: []string{"S10"}, from: 42, apply: restoresByRestart},
 		{name: "a requested onLeave hook counts as succeeded", by: []string{"hooks"}, apply: believesHook, hooks: true},
-		{name: "a confirmation of the members is ignored", by: []string{"hooks"}, from: 51, apply: forgets[*state.ConfirmMembers], hooks: true},
+		{name: "a confirmation of the members is ignored", by: []string{"hooks"}, from: 201, apply: forgets[*state.ConfirmMembers], hooks: true},
 		{name: "a pause is ignored", wide: true, from: 250, by: []string{"pause", "S11"}, apply: pausesNothing},
 		{name: "a volume that is dropped from a definition is released", wide: true, by: []string{"S3"}, from: 11, apply: releasesDropped},
 		{name: "a dropped volume is recreated when it is added again", wide: true, from: 69, by: []string{"S1", "S4"}, apply: forgetsDropped},
 		{name: "the lowest ordinal bootstraps whatever its position", by: []string{"position"}, from: 23, apply: believesFirst, plan: lowestFirst, hooks: true},
-		{name: "a refusal of mayStop in the log is ignored", by: []string{"S15"}, from: 104, apply: asksNobody, world: func(w *World) { w.commandRate, w.faultRate, w.hasMayStop = 0.25, 1, true }},
+		{name: "a refusal of mayStop in the log is ignored", by: []string{"S15"}, from: 391, apply: asksNobody, world: func(w *World) { w.commandRate, w.faultRate, w.hasMayStop = 0.25, 0.1, true }},
 		{name: "the budget is not checked", by: []string{"S8", "S15"}, apply: overspends, plan: restartsAll},
 	}
 }

@@ -39,7 +39,7 @@ func plantsInPlan() []plant {
 			x, ok := c.(*state.AskHook)
 			return ok && x.Hook == spec.HookAfterLeave
 		})},
-		{name: "a raised partition reverts updated members", by: []string{"S10"}, from: 55, plan: takesBack},
+		{name: "a raised partition reverts updated members", by: []string{"S10"}, from: 213, plan: takesBack},
 		{name: "members are restarted without a reason", by: []string{"S6"}, plan: restless},
 		{name: "the service lists members on a Suspect node", by: []string{"S12"}, resolve: listsAllReady},
 		{name: "agents act on an old View after a restart", by: []string{"S13", "S3"}, from: 12, world: func(w *World) { w.planted.ActsOnOldView = true }},
