@@ -38,6 +38,7 @@ func TestSoakReportBesideAHungDisk(t *testing.T) {
 	h.doInLab("hang", "1", "fast")
 	h.must(1, "supctl delete member db-0")
 	h.until(1, "supctl status | grep 'storage class fast is unavailable'")
+	h.until(1, "supd check | grep 'not responding'") // it may reuse a measurement that is a second old
 	report("grep 'storage class fast is unavailable' status.json", "grep 'not responding' check.txt", "grep -q supd/volumes goroutines.txt")
 
 	h.must(1, "kill -STOP $(cat /var/lib/supd/supd.pid)")
