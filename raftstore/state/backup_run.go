@@ -220,29 +220,18 @@ func (t *tx) saveBackup(old *Set, r BackupRecord) {
 	t.noteSet(&s)
 }
 
-// mayHaveLostData reports whether m, which is about to start, gets empty volumes that no other member can fill. A member that has lost its
-// volumes needs a healthy member to copy from. A new member has lost nothing, so it counts only if no reachable node has
-// the intact data of another member.
+// mayHaveLostData reports whether m, which is about to start, gets empty volumes while no other member is healthy. A new member has lost
+// nothing, so a member that is starting also counts then. Otherwise the start of a set that has grown would suspend its backups.
 func (t *tx) mayHaveLostData(s *Set, m *Member) bool {
-	isNew := func(member *Member) bool { return member.Epoch == 0 && member.VolumesState == VolumesNew }
-	if startsEmpty := m.Fresh || isNew(m); !startsEmpty || !t.HasVolumes(s, m.Ordinal) {
+	isNew := m.Epoch == 0 && m.VolumesState == VolumesNew
+	if startsEmpty := m.Fresh || isNew; !startsEmpty || !t.HasVolumes(s, m.Ordinal) {
 		return false
 	}
 
-	others := xslices.Filter(t.SetMembers(m.Namespace, m.Set), func(other *Member) bool { return other.Ordinal != m.Ordinal })
-	isHealthy := func(other *Member) bool {
-		healthy, _, _ := t.Healthy(other)
-		return healthy
-	}
-	hasReachableData := func(other *Member) bool {
-		n := t.Node(other.Node)
-		hasTrouble := slices.ContainsFunc(t.MemberVolumes(other.Namespace, other.Set, other.Ordinal), func(v *Volume) bool { return v.Reason != "" })
-		return !isNew(other) && n != nil && n.State == spec.NodeReady && !hasTrouble
-	}
-	if m.Fresh {
-		return !slices.ContainsFunc(others, isHealthy)
-	}
-	return !slices.ContainsFunc(others, hasReachableData)
+	return !slices.ContainsFunc(t.SetMembers(m.Namespace, m.Set), func(other *Member) bool {
+		healthy, reason, _ := t.Healthy(other)
+		return other.Ordinal != m.Ordinal && (healthy || (isNew && reason == spec.ReasonStarting))
+	})
 }
 
 // holdBackupsAfterLoss is called with the record that m had before its start. If the set has lost its data, as after a dead host, its

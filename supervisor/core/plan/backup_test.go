@@ -223,6 +223,23 @@ func TestABackupWaitsForAUserOnceTheSetHasLostItsData(t *testing.T) {
 		b.do(&state.AbandonVolume{Namespace: "default", Name: "data-web-0"})
 		b.converge()
 	}
+	parallel := func(s *spec.StatefulSetSpec) {
+		withBackup("")(s)
+		s.PodManagementPolicy = spec.Parallel
+	}
+	grow := func(b *fixture) {
+		b.mustSet(2, "a", parallel)
+		b.converge()
+	}
+	growBeside := func(seen state.Observation) func(*fixture) {
+		return func(b *fixture) {
+			seen.Epoch = b.member(0).Epoch
+			b.see(b.member(0), seen)
+			b.mustSet(2, "a", parallel)
+			b.settle()
+			b.report(spec.MemberRunning, 0, 1)
+		}
+	}
 	for name, c := range map[string]struct {
 		replicas int
 		change   func(*fixture)
@@ -244,30 +261,30 @@ func TestABackupWaitsForAUserOnceTheSetHasLostItsData(t *testing.T) {
 		}, false},
 		"the set grows while its member is down": {1, func(b *fixture) {
 			b.report(spec.MemberStopped, 0)
-			b.mustSet(2, "a", func(s *spec.StatefulSetSpec) {
-				withBackup("")(s)
-				s.PodManagementPolicy = spec.Parallel
-			})
+			grow(b)
+		}, false},
+		"the set grows while it is stopped": {1, func(b *fixture) {
+			b.do(&state.SetStopped{Namespace: "default", Set: "web", Stopped: true})
 			b.converge()
+			grow(b)
+			b.do(&state.SetStopped{Namespace: "default", Set: "web"})
+			b.converge()
+		}, false},
+		"the set returns with more members": {1, func(b *fixture) {
+			b.mustSet(0, "a", withBackup(""))
+			b.converge()
+			grow(b)
 		}, false},
 		"the set grows while its member's host is dead": {1, func(b *fixture) {
 			b.lose(b.member(0).Node)
-			b.mustSet(2, "a", func(s *spec.StatefulSetSpec) {
-				withBackup("")(s)
-				s.PodManagementPolicy = spec.Parallel
-			})
-			b.converge()
+			grow(b)
 			b.do(&state.AbandonVolume{Namespace: "default", Name: "data-web-0"})
 			b.converge()
 		}, true},
-		"the set grows while its member's directory is missing": {1, func(b *fixture) {
-			b.seeVolume(b.v.Volume("default", "data-web-0"), state.VolumeTrouble, spec.ReasonVolumeMissing)
-			b.mustSet(2, "a", func(s *spec.StatefulSetSpec) {
-				withBackup("")(s)
-				s.PodManagementPolicy = spec.Parallel
-			})
-			b.converge()
-		}, true},
+		"the set grows while its member's directory is missing": {1,
+			growBeside(state.Observation{Phase: spec.MemberFailed, Reason: spec.ReasonVolumeMissing}), true},
+		"the set grows while its member runs on a dead disk": {1,
+			growBeside(state.Observation{Phase: spec.MemberRunning, Started: true, Ready: true, Reason: spec.ReasonDiskError}), true},
 		"other members have the data": {3, replaceVolume, false},
 	} {
 		t.Run(name, func(t *testing.T) {
