@@ -132,6 +132,36 @@ func TestAnOlderDirectoryLeavesTheNameToANewer(t *testing.T) {
 	}
 }
 
+// The member of an abandoned volume waits for a new one. It would otherwise be told to start on an older directory, possibly of another node.
+func TestAnOlderDirectoryDoesNotTakeTheNameOfAnAbandonedOne(t *testing.T) {
+	t.Parallel()
+	const name = "data-web-2"
+	b := newFixture(t, "n1", "n2", "n3")
+	b.running(3)
+	b.disk(name, state.VolumeMade)
+	b.remove(2)
+	b.do(&state.ReleaseVolume{Namespace: "default", Name: name, At: b.now.Add(time.Hour)})
+	b.disk(name, state.VolumeTrashed)
+	b.scale(3)
+	b.converge()
+	older := b.v.Aside("default", name)[0].Name()
+
+	newer := b.v.Volume("default", name)
+	b.seeVolume(newer, state.VolumeTrouble, spec.ReasonVolumeMissing)
+	b.do(&state.AbandonVolume{Namespace: "default", Name: name, Missing: true})
+	b.do(&state.UndoRelease{Namespace: "default", Name: older})
+	b.disk(older, state.VolumeRestored)
+	if v := b.v.Volume("default", name); v != nil {
+		t.Fatalf("after the undo, %s is %+v, want the name to stay free", name, v)
+	}
+
+	abandoned := name + "." + newer.UID[:min(8, len(newer.UID))]
+	b.do(&state.ReleaseVolume{Namespace: "default", Name: abandoned, At: b.now.Add(time.Hour)})
+	if v := b.v.Volume("default", name); v != nil {
+		t.Errorf("after the release of the abandoned volume, %s is %+v, want the name to stay free", name, v)
+	}
+}
+
 // An older node cannot set a volume aside, so a scale-up waits for the trash.
 func TestScaleUpWaitsForTheTrashBesideAnOlderNode(t *testing.T) {
 	t.Parallel()

@@ -84,25 +84,6 @@ func abandonsSecondMissingVolume(before *state.View, c state.Command, _ *state.V
 	})
 }
 
-// leavesOlderVolumeAside recognizes a command that would give a free name back to an older volume, if the member were not
-// waiting for a new one.
-func leavesOlderVolumeAside(before *state.View, _ state.Command, after *state.View) bool {
-	for vol := range before.Volumes(namespace) {
-		isAwaited := after.Member(namespace, vol.Set, vol.Ordinal) != nil && after.Volume(namespace, vol.ClaimName()) == nil
-		if !isAwaited {
-			continue
-		}
-
-		now := after.Volume(namespace, vol.Name())
-		hasLeft := !vol.Current() && (now == nil || now.InTrash() != vol.InTrash())
-		isOutsideTrash := func(older *state.Volume) bool { return !older.InTrash() }
-		if hasLeft && slices.ContainsFunc(after.Aside(namespace, vol.ClaimName()), isOutsideTrash) {
-			return true
-		}
-	}
-	return false
-}
-
 func outlastsRemovalOfLowerMember(before *state.View, _ state.Command, after *state.View) bool {
 	for is := range after.Sets(namespace) {
 		was := before.Set(namespace, is.Meta.Name)

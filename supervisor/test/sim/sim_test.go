@@ -59,7 +59,6 @@ func TestLongSimulationOfRareSequences(t *testing.T) {
 		{"a volume is abandoned while an adoption is waiting", 2647, abandonsDuringAdoption},
 		{"a lower member is being removed when higher ones become surplus", 3384, outlastsRemovalOfLowerMember},
 		{"two missing volumes are abandoned one after the other", 3551, abandonsSecondMissingVolume},
-		{"an older volume could take the name of an abandoned one", 4077, leavesOlderVolumeAside},
 		{"a scale-up comes too late for a member whose onLeave hook has failed", 2614, retriesLeaveOfWantedMember},
 		{"an undelete cancels a scale-down", 1779, undeletesSurplusMembers},
 	} {
