@@ -86,8 +86,8 @@ func (r *Record) checkNotFilled() error {
 		for _, path := range d.oldPaths() {
 			if r.awaitsMount(d) && !isSameFile(d.Data, path) && hasNewFiles(path) {
 				return fmt.Errorf("%s has files that are not in the volume, so a backup of it would miss the data of %s. "+
-					"A restore must replace the files in %s. The unit's next start sets the other files aside as %[1]s.supd-TIME. "+
-					"To do so now, run: systemctl start %[4]s", path, r.Service(), d.Data, spec.ShellWord(r.mounter()))
+					"A restore into it has no effect, because the unit's next start sets those files aside as %[1]s.supd-TIME. "+
+					"To do so now, run: systemctl start %[3]s", path, r.Service(), spec.ShellWord(r.mounter()))
 			}
 		}
 	}
