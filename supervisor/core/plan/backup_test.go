@@ -281,10 +281,12 @@ func TestABackupWaitsForAUserOnceTheSetHasLostItsData(t *testing.T) {
 			b.do(&state.AbandonVolume{Namespace: "default", Name: "data-web-0"})
 			b.converge()
 		}, true},
-		"the set grows while its member's directory is missing": {1,
-			growBeside(state.Observation{Phase: spec.MemberFailed, Reason: spec.ReasonVolumeMissing}), true},
-		"the set grows while its member runs on a dead disk": {1,
-			growBeside(state.Observation{Phase: spec.MemberRunning, Started: true, Ready: true, Reason: spec.ReasonDiskError}), true},
+		"the set grows while its member's directory is missing": {
+			1, growBeside(state.Observation{Phase: spec.MemberFailed, Reason: spec.ReasonVolumeMissing}), true,
+		},
+		"the set grows while its member runs on a dead disk": {
+			1, growBeside(state.Observation{Phase: spec.MemberRunning, Started: true, Ready: true, Reason: spec.ReasonDiskError}), true,
+		},
 		"other members have the data": {3, replaceVolume, false},
 	} {
 		t.Run(name, func(t *testing.T) {
