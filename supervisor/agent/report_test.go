@@ -145,11 +145,7 @@ func TestNextRunReportsEarlierStart(t *testing.T) {
 func TestAnAbandonedVolumeWithoutADirectoryCanBeReleased(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
-		w.put(withVolume, sleeper("main"))
-		w.reserve(1)
-		w.start(0)
-		defer w.running(nil)()
-		settle(2 * time.Second)
+		defer w.oneRunning(withVolume, sleeper("main"))()
 		w.stop(0)
 		settle(time.Second)
 

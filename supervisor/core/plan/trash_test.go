@@ -101,10 +101,9 @@ func TestScaleUpDoesNotWaitForTheTrash(t *testing.T) {
 	}
 }
 
-// Undoing a release never makes a member start on older data than it had last.
-func TestAnOlderDirectoryLeavesTheNameToANewer(t *testing.T) {
-	t.Parallel()
-	const name = "data-web-2"
+// regrownBesideTrash returns a set that wants web-2 again, while that member's earlier volume, name, is in the trash.
+func regrownBesideTrash(t *testing.T, name string) *fixture {
+	t.Helper()
 	b := newFixture(t, "n1", "n2", "n3")
 	b.running(3)
 	b.disk(name, state.VolumeMade)
@@ -112,6 +111,14 @@ func TestAnOlderDirectoryLeavesTheNameToANewer(t *testing.T) {
 	b.do(&state.ReleaseVolume{Namespace: "default", Name: name, At: b.now.Add(time.Hour)})
 	b.disk(name, state.VolumeTrashed)
 	b.scale(3)
+	return b
+}
+
+// Undoing a release never makes a member start on older data than it had last.
+func TestAnOlderDirectoryLeavesTheNameToANewer(t *testing.T) {
+	t.Parallel()
+	const name = "data-web-2"
+	b := regrownBesideTrash(t, name)
 	b.settle()
 	b.report(spec.MemberRunning, 2)
 	b.disk(name, state.VolumeMade)
@@ -136,13 +143,7 @@ func TestAnOlderDirectoryLeavesTheNameToANewer(t *testing.T) {
 func TestAnOlderDirectoryDoesNotTakeTheNameOfAnAbandonedOne(t *testing.T) {
 	t.Parallel()
 	const name = "data-web-2"
-	b := newFixture(t, "n1", "n2", "n3")
-	b.running(3)
-	b.disk(name, state.VolumeMade)
-	b.remove(2)
-	b.do(&state.ReleaseVolume{Namespace: "default", Name: name, At: b.now.Add(time.Hour)})
-	b.disk(name, state.VolumeTrashed)
-	b.scale(3)
+	b := regrownBesideTrash(t, name)
 	b.converge()
 	older := b.v.Aside("default", name)[0].Name()
 
