@@ -81,18 +81,29 @@ func TestRecreatedPathIsReportedUnlessAMemberMountsIt(t *testing.T) {
 	}
 }
 
-// A restore into the bare path may still be running when the disk returns. Its remaining files would overwrite the volume.
-func TestAReturningDiskDoesNotCoverNewFilesWhileTheUnitIsDown(t *testing.T) {
+// A restore into the bare path may still be running when the volume returns. Its remaining files would overwrite the volume.
+func TestAReturningVolumeDoesNotCoverARunningRestore(t *testing.T) {
 	d := &Dir{State: Adopted, Source: t.TempDir(), Data: t.TempDir()}
 	if err := os.WriteFile(d.Source+"/restored", nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-
 	r := &Record{Phase: Imported, Dirs: []*Dir{d}}
-	err := r.follow(t.Context(), Node{Locate: func(_, _ string) string { return d.Data }}, nil, true)
-	if err == nil || !strings.Contains(err.Error(), "has files that are not in the volume") {
-		t.Errorf("got %v, want a report of the files", err)
+	follow := func(volume string, isUnitDown bool) error {
+		node := Node{Locate: func(_, _ string) string { return volume }, Mounts: func(string) bool { return false }}
+		return r.follow(t.Context(), node, nil, isUnitDown)
 	}
+	want := func(situation string, err error) {
+		t.Helper()
+		if err == nil || !strings.Contains(err.Error(), "files that are not in the volume") {
+			t.Errorf("%s: got %v, want a report of the files", situation, err)
+		}
+	}
+
+	want("the disk returns while the unit is down", follow(d.Data, true))
+	want("the disk returns while the unit waits for it", follow(d.Data, false))
+	want("the unit starts", r.Remount(t.Context()))
+	d.Data = ""
+	want("the volume returns from another node", follow(t.TempDir(), false))
 }
 
 func TestAChangeOfMountsOutdatesTheOldPath(t *testing.T) {

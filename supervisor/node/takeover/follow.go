@@ -12,11 +12,10 @@ import (
 
 	"supd/supervisor/node/unitproxy"
 	"supd/supervisor/sys/mountinfo"
-	"supd/supervisor/sys/systemctl"
 )
 
-// packageGrace is how long a package's scripts may need an empty directory that they have created.
-const packageGrace = time.Minute
+// writerGrace is how long after its last change a directory counts as in use by a package's scripts or a restore.
+const writerGrace = time.Minute
 
 // Node is what the cluster knows about this host.
 type Node struct {
@@ -84,7 +83,7 @@ func (r *Record) follow(ctx context.Context, node Node, mounts []mountinfo.Mount
 			return fmt.Errorf("%s was created again after its volume left this host, so a backup of it would miss the data. Remove it", recreated[i])
 		}
 	}
-	if _, err := systemctl.Run(ctx, "start", r.mounter()); err != nil {
+	if err := r.updatePaths(ctx); err != nil {
 		return fmt.Errorf("the old data path of %s may be out of date: %w", r.Service(), err)
 	}
 	return nil
@@ -158,5 +157,5 @@ func (r *Record) recreatedPaths(node Node) (paths []string) {
 func mayBeInUse(dir string) bool {
 	info, statErr := os.Lstat(dir)
 	entries, readErr := os.ReadDir(dir)
-	return statErr != nil || readErr != nil || len(entries) > 0 || time.Since(info.ModTime()).Abs() < packageGrace
+	return statErr != nil || readErr != nil || len(entries) > 0 || time.Since(info.ModTime()).Abs() < writerGrace
 }

@@ -36,7 +36,21 @@ func (r *Record) Remount(ctx context.Context) error {
 	if isMounted := r.checkStillMounted(mounts) == nil && !slices.ContainsFunc(r.Dirs, r.awaitsMount); err != nil || isMounted {
 		return err
 	}
-	_, err = systemctl.Run(ctx, "start", r.mounter())
+	return r.updatePaths(ctx)
+}
+
+// updatePaths has systemd update the old paths, unless a program may still be writing into a bare one. A mount would send the rest of
+// a running restore into the volume. The member does not need the wait, because it has its own mount. A boot and a user start the same
+// unit without this check.
+func (r *Record) updatePaths(ctx context.Context) error {
+	for _, path := range r.filledPaths(func(d *Dir) bool { return d.State == Adopted && d.ShownWith == "" }) {
+		if hasFilesSince(path, time.Now().Add(-writerGrace)) {
+			return fmt.Errorf("%s is receiving files that are not in the volume, so a backup of it would miss the data of %s. "+
+				"A restore into it has no effect, because supd sets those files aside as %[1]s.supd-TIME a minute after the last write. "+
+				"To do so now, stop the program that writes them, and run: systemctl start %[3]s", path, r.Service(), spec.ShellWord(r.mounter()))
+		}
+	}
+	_, err := systemctl.Run(ctx, "start", r.mounter())
 	return err
 }
 
@@ -82,16 +96,25 @@ func (r *Record) checkStillMounted(mounts []mountinfo.Mount) error {
 // checkNotFilled fails if an old path has received files while its volume's disk was away. While the unit is down, a restore may still
 // be writing there, and a mount would send the rest of its files into the volume.
 func (r *Record) checkNotFilled() error {
-	for _, d := range r.Dirs {
+	paths := r.filledPaths(r.awaitsMount)
+	if len(paths) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%s has files that are not in the volume, so a backup of it would miss the data of %s. "+
+		"A restore into it has no effect, because the unit's next start sets those files aside as %[1]s.supd-TIME. "+
+		"To do so now, run: systemctl start %[3]s", paths[0], r.Service(), spec.ShellWord(r.mounter()))
+}
+
+// filledPaths returns the old paths of the selected directories that have new files in place of their volume.
+func (r *Record) filledPaths(isSelected func(*Dir) bool) (paths []string) {
+	for _, d := range xslices.Filter(r.Dirs, isSelected) {
 		for _, path := range d.oldPaths() {
-			if r.awaitsMount(d) && !isSameFile(d.Data, path) && hasNewFiles(path) {
-				return fmt.Errorf("%s has files that are not in the volume, so a backup of it would miss the data of %s. "+
-					"A restore into it has no effect, because the unit's next start sets those files aside as %[1]s.supd-TIME. "+
-					"To do so now, run: systemctl start %[3]s", path, r.Service(), spec.ShellWord(r.mounter()))
+			if !isSameFile(d.Data, path) && hasNewFiles(path) {
+				paths = append(paths, path)
 			}
 		}
 	}
-	return nil
+	return paths
 }
 
 // pathsWithoutVolume returns the old paths that have shown the volume, and have since lost supd's mount. It omits a path above which a
@@ -133,12 +156,17 @@ func sourceName(m mountinfo.Mount) string {
 // so they must not keep the service from starting after a boot. Neither must the empty directories that systemd-tmpfiles creates.
 func hasNewFiles(path string) bool {
 	noteChanged, _ := changeTime(filepath.Join(path, noteName)) // without the note, all files are new
+	return hasFilesSince(path, noteChanged)
+}
+
+// hasFilesSince reports whether a file below the path has changed after the given time.
+func hasFilesSince(path string, since time.Time) bool {
 	hasNew := false
 	_ = filepath.WalkDir(path+string(os.PathSeparator), func(file string, entry fs.DirEntry, err error) error { // the function returns no error
 		if err != nil || entry.IsDir() {
 			return nil //nolint:nilerr // a missing path has no files
 		}
-		if changed, exists := changeTime(file); exists && changed.After(noteChanged) {
+		if changed, exists := changeTime(file); exists && changed.After(since) {
 			hasNew = true
 			return fs.SkipAll
 		}
