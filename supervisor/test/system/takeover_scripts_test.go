@@ -114,6 +114,14 @@ func (h *manualHosts) restoreImportedRedis() {
 	h.must(1, volume+"umount $volume")
 	h.until(1, "mountpoint /var/lib/redis")
 
+	// A restore that is running when the disk returns does not reach the volume, although the unit starts.
+	h.must(1, volume+"umount /var/lib/redis && mount -t tmpfs absent $volume")
+	h.until(1, "! test -e /var/lib/redis")
+	h.must(1, volume+"systemctl start --no-block redis-server && mkdir /var/lib/redis && touch /var/lib/redis/first && umount $volume")
+	h.until(1, `touch /var/lib/redis/rest && systemctl is-active redis-server && supctl status | tr -s ' \n' ' ' | grep 'redis is receiving files'`)
+	h.until(1, "mountpoint /var/lib/redis")
+	h.must(1, "! test -e /var/lib/redis/rest && ls /var/lib/redis.supd-*/rest && systemctl stop redis-server")
+
 	// A mount over supd's own also propagates to the volume's directory.
 	h.must(1, "mount --bind redis.backup /var/lib/redis && ! systemctl start redis-server && systemctl stop redis-server && ! "+mountVolume)
 	h.must(1, "umount /var/lib/redis && "+mountVolume+" && systemctl start redis-server")
