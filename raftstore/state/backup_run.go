@@ -72,11 +72,11 @@ func (c *RequestBackup) apply(t *tx) *spec.Error {
 			c.Name, c.Set, why, spec.WithNamespace(c.Set, c.Namespace))
 	}
 	becomesFull := c.Full && !b.FullRequested
-	if !b.Requested.IsZero() && !becomesFull {
+	if !b.Requested.IsZero() && !becomesFull && !b.IsPinned {
 		return nil
 	}
 
-	b.Requested, b.AwaitsRequest = t.now, false
+	b.Requested, b.AwaitsRequest, b.IsPinned = t.now, false, false
 	b.FullRequested = b.FullRequested || c.Full
 	t.saveBackup(s, b.BackupRecord)
 	t.event(c.Namespace, "statefulset/"+c.Set, "BackupRequested", "backup %s requested", c.Name)
@@ -105,11 +105,11 @@ func (c *StartBackup) apply(t *tx) *spec.Error {
 		return stale("statefulset %s was modified concurrently", c.Set)
 	}
 	b, ok := t.Backup(s, c.Name)
-	if !ok || b.Running != nil || b.AwaitsRequest || b.Latest().ID != c.IfLatest {
+	if !ok || b.Running != nil || b.Latest().ID != c.IfLatest {
 		return stale("backup %s of statefulset %s was modified concurrently", c.Name, c.Set)
 	}
 	m := t.Member(c.Namespace, c.Set, c.Ordinal)
-	if m == nil || m.Epoch != c.IfEpoch || !t.CanBackUp(s, m, b.Definition) {
+	if m == nil || m.Epoch != c.IfEpoch || !b.Allows(m) || !t.CanBackUp(s, m, b.Definition) {
 		return stale("member %s can no longer run backup %s", spec.MemberName(c.Set, c.Ordinal), c.Name)
 	}
 
@@ -183,7 +183,7 @@ func (t *tx) endBackup(ns, set string, result BackupResult, mayEnd func(*BackupR
 	hasSameOutcome := previous.ID != 0 && (previous.Failure == "") == (run.Failure == "")
 	repeatsCheck := isCheck && hasSameOutcome
 	if run.Failure == "" {
-		r.LastSuccess, r.Failures = &run, 0
+		r.LastSuccess, r.Failures, r.IsPinned = &run, 0, false
 	} else {
 		r.LastFailure, r.Failures = &run, r.Failures+1
 		r.FullRequested = r.FullRequested || run.Full // the retry must be a full backup too
@@ -220,41 +220,47 @@ func (t *tx) saveBackup(old *Set, r BackupRecord) {
 	t.noteSet(&s)
 }
 
-// mayHaveLostData reports whether m, which is about to start, gets empty volumes while no other member is healthy. A new member has lost
-// nothing, so a member that is starting also counts then. Otherwise the start of a set that has grown would suspend its backups.
-func (t *tx) mayHaveLostData(s *Set, m *Member) bool {
-	isNew := m.Epoch == 0 && m.VolumesState == VolumesNew
-	if startsEmpty := m.Fresh || isNew; !startsEmpty || !t.HasVolumes(s, m.Ordinal) {
-		return false
-	}
-
-	return !slices.ContainsFunc(t.SetMembers(m.Namespace, m.Set), func(other *Member) bool {
-		healthy, reason, _ := t.Healthy(other)
-		return other.Ordinal != m.Ordinal && (healthy || (isNew && reason == spec.ReasonStarting))
-	})
-}
-
-// holdBackupsAfterLoss is called with the record that m had before its start. If the set has lost its data, as after a dead host, its
-// backup is the only copy. A command that mirrors the data or keeps the last few runs would destroy that copy, so the set's own backups
-// wait for a user. An archive protects itself, by beginning a new lineage.
+// holdBackupsAfterLoss is called with the record that m had before its start. If m gets empty volumes and no other member can fill them,
+// the set's backup may be the only copy. A command that mirrors the data or keeps the last few runs would destroy that copy, so the set's
+// own backups wait for a user. A set that has only grown has lost nothing, so its backups continue on the member of their last success.
+// An archive protects itself, by beginning a new lineage.
 func (t *tx) holdBackupsAfterLoss(s *Set, m *Member) {
-	if len(s.Backups) == 0 || !t.Supports(HeldBackups) || !t.mayHaveLostData(s, m) {
+	isNew := m.Epoch == 0 && m.VolumesState == VolumesNew
+	startsEmpty := (m.Fresh || isNew) && t.HasVolumes(s, m.Ordinal)
+	if !startsEmpty || !t.Supports(HeldBackups) {
 		return
 	}
 
 	for _, r := range s.Backups {
-		if s.IsArchiveBackup(r.Name) || r.LastSuccess == nil || r.AwaitsRequest {
+		if s.IsArchiveBackup(r.Name) || r.LastSuccess == nil || r.AwaitsRequest || t.hasSource(m, r) {
 			continue
 		}
-		r.AwaitsRequest, r.Requested = true, time.Time{}
+		if hasGrown := !m.Fresh && m.Ordinal > r.LastSuccess.Ordinal; hasGrown {
+			r.IsPinned = true
+		} else {
+			r.AwaitsRequest, r.Requested = true, time.Time{}
+			t.warn(m.Namespace, "statefulset/"+m.Set, "BackupHeld", "backup %s is suspended, because %s", r.Name, r.WhyHeld(s))
+		}
 		t.saveBackup(t.Set(m.Namespace, m.Set), r)
-		t.warn(m.Namespace, "statefulset/"+m.Set, "BackupHeld", "backup %s is suspended, because %s", r.Name, r.WhyHeld(s))
 	}
 }
 
-// WhyHeld explains AwaitsRequest, and says how to end it.
+// hasSource reports whether m can get the data from a healthy member. A member that may not run the backup may be empty itself.
+func (t *tx) hasSource(m *Member, r BackupRecord) bool {
+	return slices.ContainsFunc(t.SetMembers(m.Namespace, m.Set), func(other *Member) bool {
+		healthy, _, _ := t.Healthy(other)
+		return healthy && other.Ordinal != m.Ordinal && r.Allows(other)
+	})
+}
+
+// Allows reports whether neither AwaitsRequest nor IsPinned keeps the backup from running on m.
+func (r *BackupRecord) Allows(m *Member) bool {
+	return !r.AwaitsRequest && (!r.IsPinned || m.Ordinal == r.LastSuccess.Ordinal)
+}
+
+// WhyHeld explains AwaitsRequest or IsPinned, and says how to end it.
 func (r *BackupRecord) WhyHeld(s *Set) string {
-	return "the set has started with empty volumes, and a run could overwrite the last backup. When the data is back, run: " +
+	return "a member has started with empty volumes, and a run could overwrite the last backup. When the data is back, run: " +
 		spec.WithNamespace("supctl backup "+s.Meta.Name+" "+r.Name, s.Meta.Namespace)
 }
 

@@ -143,7 +143,7 @@ const (
 	LeftTables
 	// SeparateSecretReloads records FailedReload.Scope, so that a revision whose reload has failed does not hold up new secrets.
 	SeparateSecretReloads
-	// HeldBackups records BackupRecord.AwaitsRequest.
+	// HeldBackups records BackupRecord.AwaitsRequest and IsPinned.
 	HeldBackups
 	// CopiesOfSeveralUsers lets a move keep each file's owner. An older destination would give all files to one.
 	CopiesOfSeveralUsers

@@ -42,10 +42,12 @@ func (d *diagnosis) backupState(b state.Backup) backupState {
 	out.oneMember = d.set.Replicas() == 1 || (d.set.Spec.Failover != nil && b.Definition.Role == spec.RolePrimary)
 	if b.Running == nil {
 		out.Next = timePtr(b.Due())
-		if b.AwaitsRequest {
-			out.Blocked = b.WhyHeld(d.set)
-		} else if !d.facts.Now.Before(b.Due()) {
+		isDue := !d.facts.Now.Before(b.Due())
+		if isDue {
 			out.Blocked = d.view.BackupBlocked(d.set, b.Definition)
+		}
+		if waitsForPinned := b.IsPinned && isDue && out.Blocked == ""; b.AwaitsRequest || waitsForPinned {
+			out.Blocked = b.WhyHeld(d.set)
 		}
 	}
 

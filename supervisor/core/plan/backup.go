@@ -57,7 +57,7 @@ func (p *planner) interrupted(s *state.Set, run *state.BackupRun) string {
 // member that is about to be stopped is avoided, because a backup never delays a stop and would be interrupted.
 func (p *planner) backupMember(s *state.Set, b state.Backup) *state.Member {
 	fit := xslices.Filter(p.view.SetMembers(s.Meta.Namespace, s.Meta.Name), func(m *state.Member) bool {
-		return p.view.CanBackUp(s, m, b.Definition) && p.factsOf(m.Node) == nodeFacts{}
+		return b.Allows(m) && p.view.CanBackUp(s, m, b.Definition) && p.factsOf(m.Node) == nodeFacts{}
 	})
 	if len(fit) == 0 {
 		return nil

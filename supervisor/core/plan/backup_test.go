@@ -237,7 +237,7 @@ func TestABackupWaitsForAUserOnceTheSetHasLostItsData(t *testing.T) {
 			b.see(b.member(0), seen)
 			b.mustSet(2, "a", parallel)
 			b.settle()
-			b.report(spec.MemberRunning, 0, 1)
+			b.report(spec.MemberRunning, 1)
 		}
 	}
 	for name, c := range map[string]struct {
@@ -287,6 +287,18 @@ func TestABackupWaitsForAUserOnceTheSetHasLostItsData(t *testing.T) {
 		"the set grows while its member runs on a dead disk": {
 			1, growBeside(state.Observation{Phase: spec.MemberRunning, Started: true, Ready: true, Reason: spec.ReasonDiskError}), true,
 		},
+		"the start of the grown set fails on its old member": {1, func(b *fixture) {
+			b.do(&state.SetStopped{Namespace: "default", Set: "web", Stopped: true})
+			b.converge()
+			grow(b)
+			b.do(&state.SetStopped{Namespace: "default", Set: "web"})
+			b.settle()
+			growBeside(state.Observation{Phase: spec.MemberFailed, Reason: spec.ReasonVolumeMissing})(b)
+		}, true},
+		"the set grows beside a member that is not steady yet": {1, func(b *fixture) {
+			growBeside(state.Observation{Phase: spec.MemberRunning, Started: true, Ready: true})(b)
+			b.report(spec.MemberRunning, 0)
+		}, false},
 		"other members have the data": {3, replaceVolume, false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -305,6 +317,7 @@ func TestABackupWaitsForAUserOnceTheSetHasLostItsData(t *testing.T) {
 					t.Errorf("got the problems %s, want one that says how to resume the backup", problems)
 				}
 				b.do(&state.RequestBackup{Namespace: "default", Set: "web", Name: "nightly"})
+				b.report(spec.MemberRunning, 0)
 			}
 			b.startsBackupOn(0)
 			b.endBackup("")

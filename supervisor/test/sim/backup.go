@@ -80,7 +80,7 @@ func (a *agent) runBackups(t *tracked) {
 func (w *World) repeatBackups(failedAfter time.Time) {
 	for s := range w.check.ref.Sets("") {
 		for _, b := range s.Backups {
-			if b.AwaitsRequest || (b.Failures > 0 && b.LastFailure.EndedAt.After(failedAfter)) {
+			if b.AwaitsRequest || b.IsPinned || (b.Failures > 0 && b.LastFailure.EndedAt.After(failedAfter)) {
 				w.submit(&state.RequestBackup{Namespace: namespace, Set: s.Meta.Name, Name: b.Name})
 			}
 		}
