@@ -82,7 +82,7 @@ func (u importedUnit) proxy() unitproxy.Proxy {
 		Unit:    unitproxy.HostOf(u.socket, u.dataDir).Unit(u.names()),
 		Service: u.service, Type: unitproxy.ServerType(u.serverType),
 		Keeper: keeper.Dial(filepath.Join(u.keeperDir, "keeper.sock")),
-		Report: u.report, Halt: u.halt, Journal: u.stdout,
+		Report: u.report, Halt: u.halt, Remount: u.remount, Journal: u.stdout,
 	}
 }
 
@@ -115,9 +115,6 @@ func (u importedUnit) run(ctx context.Context) error {
 		if err := r.CheckNotReplaced(); err != nil {
 			return err
 		}
-		if err := r.Remount(ctx); err != nil {
-			u.warnf("the old data path may be empty: %v", err)
-		}
 	}
 
 	ending, err := u.proxy().Run(ctx)
@@ -125,6 +122,17 @@ func (u importedUnit) run(ctx context.Context) error {
 		return err
 	}
 	return ending.Exit()
+}
+
+func (u importedUnit) remount(ctx context.Context) error {
+	r, err := u.record()
+	if err == nil {
+		err = r.Remount(ctx)
+	}
+	if err != nil {
+		return fmt.Errorf("the old data path may be empty: %w", err)
+	}
+	return nil
 }
 
 func (u importedUnit) finish(ctx context.Context) error { return u.proxy().Finish(ctx) }

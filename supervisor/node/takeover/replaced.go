@@ -29,11 +29,11 @@ func (r *Record) CheckNotReplaced() error {
 	return r.checkNotReplaced(mounts)
 }
 
-// Remount mounts the old paths that lost their volume while the unit was down. The unit's own commands, such as Debian's ExecStartPost for
+// Remount mounts the old paths that lack their volume, once the member has started. The unit's own commands, such as Debian's ExecStartPost for
 // MariaDB, would otherwise write into the bare mount point before the daemon has noticed the start.
 func (r *Record) Remount(ctx context.Context) error {
 	mounts, err := hostMounts()
-	if isMounted := r.checkStillMounted(mounts) == nil && !slices.ContainsFunc(r.Dirs, r.awaitsMount); err != nil || isMounted {
+	if isMounted := r.checkStillMounted(mounts) == nil && !slices.ContainsFunc(r.Dirs, r.wasAway); err != nil || isMounted {
 		return err
 	}
 	return r.updatePaths(ctx)
@@ -43,7 +43,7 @@ func (r *Record) Remount(ctx context.Context) error {
 // a running restore into the volume. The member does not need the wait, because it has its own mount. A boot and a user start the same
 // unit without this check.
 func (r *Record) updatePaths(ctx context.Context) error {
-	for _, path := range r.filledPaths(func(d *Dir) bool { return d.State == Adopted && d.ShownWith == "" }) {
+	for _, path := range r.filledPaths(r.wasAway) {
 		if hasFilesSince(path, time.Now().Add(-writerGrace)) {
 			return fmt.Errorf("%s is receiving files that are not in the volume, so a backup of it would miss the data of %s. "+
 				"A restore into it has no effect, because supd sets those files aside as %[1]s.supd-TIME a minute after the last write. "+
@@ -54,9 +54,9 @@ func (r *Record) updatePaths(ctx context.Context) error {
 	return err
 }
 
-// awaitsMount reports whether a volume is here, but was not when its old paths were last updated.
-func (r *Record) awaitsMount(d *Dir) bool {
-	return r.Phase == Imported && d.ShownWith == "" && d.IsInVolume()
+// wasAway reports whether a volume was not on this host when its old paths were last updated.
+func (r *Record) wasAway(d *Dir) bool {
+	return r.Phase == Imported && d.ShownWith == ""
 }
 
 // hasLostDisk reports whether a volume's disk was unmounted together with its old path, as for a repair. That explains the missing
@@ -96,7 +96,7 @@ func (r *Record) checkStillMounted(mounts []mountinfo.Mount) error {
 // checkNotFilled fails if an old path has received files while its volume's disk was away. While the unit is down, a restore may still
 // be writing there, and a mount would send the rest of its files into the volume.
 func (r *Record) checkNotFilled() error {
-	paths := r.filledPaths(r.awaitsMount)
+	paths := r.filledPaths(func(d *Dir) bool { return r.wasAway(d) && d.IsInVolume() })
 	if len(paths) == 0 {
 		return nil
 	}

@@ -26,6 +26,8 @@ type Proxy struct {
 	// Halt ends the member's epoch, and returns when its processes have exited. It must work without the daemon and the keeper.
 	// hasShutDown means that the server has just exited cleanly.
 	Halt func(ctx context.Context, hasShutDown bool) error
+	// Remount makes the old data paths show the member's volumes. The unit's ExecStartPost uses those paths.
+	Remount func(context.Context) error
 	// Journal receives the messages for the operator.
 	Journal io.Writer
 }
@@ -182,6 +184,7 @@ func (p Proxy) act(ctx context.Context, r *run, s sight) decision {
 	switch d.action {
 	case reportReady:
 		r.phase, r.since = active, s.now
+		p.warn(p.Remount(ctx))
 		p.notify("READY=1\nSTATUS=supd runs the server as member " + p.Member)
 		p.warn(p.editAgenda(ctx, func(ctx context.Context, a *Agenda) error { return a.startDependents(ctx) }))
 	case reportStopping:

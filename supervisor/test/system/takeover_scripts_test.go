@@ -104,7 +104,7 @@ func (h *manualHosts) restoreImportedRedis() {
 		h.until(1, "supctl status >status; ! grep 'redis was' status")
 	}
 
-	// The start of the unit mounts a path that was only unmounted, before any of its commands can write there.
+	// The start of the unit mounts a path that was only unmounted, before ExecStartPost can write there.
 	h.must(1, "umount /var/lib/redis && systemctl start redis-server && mountpoint /var/lib/redis && systemctl stop redis-server")
 
 	// A path that was unmounted together with its disk returns with that disk, although the unit is down.
@@ -113,6 +113,18 @@ func (h *manualHosts) restoreImportedRedis() {
 	h.until(1, "! test -e /var/lib/redis")
 	h.must(1, volume+"umount $volume")
 	h.until(1, "mountpoint /var/lib/redis")
+
+	// A start that has waited for the disk mounts the path before ExecStartPost, whose files would otherwise look like a restore.
+	const post = "/etc/systemd/system/redis-server.service.d/zz-post.conf"
+	h.write(1, post, "[Service]\nExecStartPost=+/usr/bin/mountpoint /var/lib/redis\n")
+	h.must(1, volume+"systemctl daemon-reload && umount /var/lib/redis && mount -t tmpfs absent $volume")
+	h.until(1, "! test -e /var/lib/redis")
+	h.must(1, volume+"systemctl start --no-block redis-server")
+	h.until(1, "supctl get members | grep ForeignMarker")
+	h.must(1, volume+"umount $volume")
+	h.until(1, "systemctl is-active redis-server")
+	h.must(1, "journalctl -u redis-server >journal && grep 'is a mountpoint' journal && ! grep 'is not a mountpoint' journal")
+	h.must(1, "systemctl stop redis-server && rm "+post+" && systemctl daemon-reload")
 
 	// A restore that is running when the disk returns does not reach the volume, although the unit starts.
 	h.must(1, volume+"umount /var/lib/redis && mount -t tmpfs absent $volume")
