@@ -88,6 +88,10 @@ func (c packagedCluster) moveInAndOut(h *manualHosts) {
 		h.must(host, "supctl wait sts/"+c.unit+" --for=healthy")
 	}
 
+	// No probe watches a server that has returned to systemd. For one that rejoins slowly, the manual says to raise min_ready.
+	if c.needsProbe {
+		h.must(1, `sed -i '/^statefulset /a min_ready = "30s"' set.hcl && supctl apply -f set.hcl && supctl wait sts/`+c.unit+" --for=healthy")
+	}
 	for host := 3; host >= 1; host-- {
 		h.must(host, command+" --undo && "+c.serves)
 	}
