@@ -53,7 +53,9 @@ image() {
   flock 9
   if [ ! -e "$root" ]; then
     rm -rf "$root.new"
-    debootstrap --variant=minbase --include="$packages" "$release" "$root.new" >"$root.log" 2>&1 || die "$(tail -n 3 "$root.log")"
+    debootstrap --foreign --variant=minbase --include="$packages" "$release" "$root.new" >"$root.log" 2>&1 || die "$(tail -n 3 "$root.log")"
+    # PostgreSQL's package chooses the first free port, so the packages' scripts must not see this machine's servers.
+    unshare --net chroot "$root.new" /debootstrap/debootstrap --second-stage >>"$root.log" 2>&1 || die "$(tail -n 3 "$root.log")"
     rm -rf "$root.new"/var/cache/apt/* "$root.new"/var/lib/apt/* "$root.new"/usr/share/doc "$root.new"/usr/share/man
     : >"$root.new/etc/machine-id"
     # What only slows a boot down, or is the machine's own business.
