@@ -21,6 +21,8 @@ statefulset "postgres" {
       { name = "PRIMARY", value = "${members[0].fqdn}" },
       { name = "PGPASSWORD", from_file = "/etc/supd/secrets/postgres/replication" },
       { name = "PGCONNECT_TIMEOUT", value = "3" },
+      # Without this, Debian's psql uses the port of the host's own cluster, which may not be 5432.
+      { name = "PGPORT", value = "${members[0].port.sql}" },
       # If the primary's volume is lost, set this to the name of the replica that has the most recent data.
       { name = "RESTORE_FROM", value = "" },
     ]
@@ -100,6 +102,8 @@ statefulset "postgres" {
     ]
     env = [
       { name = "PGPASSWORD", from_file = "/etc/supd/secrets/postgres/replication" },
+      # Hooks and supctl exec inherit this port, so that Debian's psql does not choose that of the host's own cluster.
+      { name = "PGPORT", value = "${port.sql}" },
       # With a negative oom_score in a limits block, these make the OOM killer choose a session instead of the server.
       # The example sets no score, because the member would not start on a host without CAP_SYS_RESOURCE.
       { name = "PG_OOM_ADJUST_FILE", value = "/proc/self/oom_score_adj" },

@@ -88,6 +88,9 @@ func newMoveLab(t *testing.T) *moveLab {
 	}
 	l.shell.do("up", fmt.Sprintf("new %d installed", moveClientHost))
 	l.shell.must(1, "supctl cluster address-pool 10.77.0.128/25")
+	for n := 1; n <= 3; n++ { // Debian's psql takes its default port from the host's own cluster, and the example must not depend on that
+		l.shell.must(n, "pg_conftool set port 5433")
+	}
 	pid, err := os.ReadFile(hosts.Host(1) + "/pid")
 	l.check(err)
 	network, _, _ := strings.Cut(cgroupOf(strings.TrimSpace(string(pid))), "/h1/")
