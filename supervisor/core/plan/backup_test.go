@@ -231,6 +231,12 @@ func TestABackupWaitsForAUserOnceTheSetHasLostItsData(t *testing.T) {
 		b.mustSet(2, "a", parallel)
 		b.converge()
 	}
+	growWhileStopped := func(b *fixture) {
+		b.do(&state.SetStopped{Namespace: "default", Set: "web", Stopped: true})
+		b.converge()
+		grow(b)
+		b.do(&state.SetStopped{Namespace: "default", Set: "web"})
+	}
 	growBeside := func(seen state.Observation) func(*fixture) {
 		return func(b *fixture) {
 			seen.Epoch = b.member(0).Epoch
@@ -264,10 +270,7 @@ func TestABackupWaitsForAUserOnceTheSetHasLostItsData(t *testing.T) {
 			grow(b)
 		}, false},
 		"the set grows while it is stopped": {1, func(b *fixture) {
-			b.do(&state.SetStopped{Namespace: "default", Set: "web", Stopped: true})
-			b.converge()
-			grow(b)
-			b.do(&state.SetStopped{Namespace: "default", Set: "web"})
+			growWhileStopped(b)
 			b.converge()
 		}, false},
 		"the set returns with more members": {1, func(b *fixture) {
@@ -288,10 +291,7 @@ func TestABackupWaitsForAUserOnceTheSetHasLostItsData(t *testing.T) {
 			1, growBeside(state.Observation{Phase: spec.MemberRunning, Started: true, Ready: true, Reason: spec.ReasonDiskError}), true,
 		},
 		"the start of the grown set fails on its old member": {1, func(b *fixture) {
-			b.do(&state.SetStopped{Namespace: "default", Set: "web", Stopped: true})
-			b.converge()
-			grow(b)
-			b.do(&state.SetStopped{Namespace: "default", Set: "web"})
+			growWhileStopped(b)
 			b.settle()
 			growBeside(state.Observation{Phase: spec.MemberFailed, Reason: spec.ReasonVolumeMissing})(b)
 		}, true},
