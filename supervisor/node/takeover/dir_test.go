@@ -92,18 +92,18 @@ func TestAReturningVolumeDoesNotCoverARunningRestore(t *testing.T) {
 		node := Node{Locate: func(_, _ string) string { return volume }, Mounts: func(string) bool { return false }}
 		return r.follow(t.Context(), node, nil, isUnitDown)
 	}
-	want := func(situation string, err error) {
+	want := func(situation, verb string, err error) {
 		t.Helper()
-		if err == nil || !strings.Contains(err.Error(), "files that are not in the volume") {
-			t.Errorf("%s: got %v, want a report of the files", situation, err)
+		if err == nil || !strings.Contains(err.Error(), verb+" files that are not in the volume") {
+			t.Errorf("%s: got %v, want a report that the path %s files", situation, err, verb)
 		}
 	}
 
-	want("the disk returns while the unit is down", follow(d.Data, true))
-	want("the disk returns while the unit waits for it", follow(d.Data, false))
-	want("the unit starts", r.Remount(t.Context()))
+	want("the disk returns while the unit is down", "has", follow(d.Data, true))
+	want("the disk returns while the unit waits for it", "is receiving", follow(d.Data, false))
+	want("the unit starts", "is receiving", r.Remount(t.Context()))
 	d.Data = ""
-	want("the volume returns from another node", follow(t.TempDir(), false))
+	want("the volume returns from another node", "is receiving", follow(t.TempDir(), false))
 }
 
 func TestAChangeOfMountsOutdatesTheOldPath(t *testing.T) {
