@@ -42,7 +42,7 @@ type hostCheck struct {
 	result func() bool
 }
 
-// responds reports whether the host of an API address accepts or refuses a connection. Concurrent callers share one attempt.
+// responds reports whether the host of an API address accepts, refuses or resets a connection. Concurrent callers share one attempt.
 func (h *hostChecks) responds(address string, now time.Time) bool {
 	h.mu.Lock()
 	check := h.latest[address]
@@ -61,8 +61,14 @@ func (h *hostChecks) responds(address string, now time.Time) bool {
 func answersConnection(address string) bool {
 	conn, err := net.DialTimeout("tcp", address, hostCheckTimeout)
 	if err != nil {
-		return errors.Is(err, syscall.ECONNREFUSED)
+		return isRejection(err)
 	}
 	conn.Close()
 	return true
+}
+
+// isRejection reports whether a dial has failed with an answer from the host. A daemon that exits resets the connections that it has
+// not accepted yet.
+func isRejection(err error) bool {
+	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET)
 }

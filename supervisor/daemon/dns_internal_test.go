@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"net"
+	"syscall"
 	"testing"
 	"time"
 
@@ -44,8 +45,8 @@ func TestAnOldViewIsUsedOnlyWithoutALeader(t *testing.T) {
 	}
 }
 
+// This test is not parallel, because a process that another test starts would keep the closed listener open until its exec.
 func TestAHostRespondsWhetherOrNotItsDaemonRuns(t *testing.T) {
-	t.Parallel()
 	daemon, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -64,5 +65,14 @@ func TestAHostRespondsWhetherOrNotItsDaemonRuns(t *testing.T) {
 	}
 	if hosts.responds("127.0.0.1:invalid", now) {
 		t.Error("a failed attempt counts as a response")
+	}
+}
+
+func TestAResetIsAnAnswerFromTheHost(t *testing.T) {
+	t.Parallel()
+	for errno, want := range map[syscall.Errno]bool{syscall.ECONNREFUSED: true, syscall.ECONNRESET: true, syscall.EHOSTUNREACH: false} {
+		if got := isRejection(&net.OpError{Op: "dial", Err: errno}); got != want {
+			t.Errorf("isRejection of %q is %v, want %v", errno, got, want)
+		}
 	}
 }
