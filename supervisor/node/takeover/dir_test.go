@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"supd/supervisor/sys/mountinfo"
 	"supd/supervisor/test/waittest"
@@ -81,29 +83,34 @@ func TestRecreatedPathIsReportedUnlessAMemberMountsIt(t *testing.T) {
 	}
 }
 
-// A restore into the bare path may still be running when the volume returns. Its remaining files would overwrite the volume.
-func TestAReturningVolumeDoesNotCoverARunningRestore(t *testing.T) {
+// A restore into the bare path may pause for any time, as between two commands. Its remaining files would overwrite the volume.
+func TestAReturningVolumeDoesNotCoverARestore(t *testing.T) {
 	d := &Dir{State: Adopted, Source: t.TempDir(), Data: t.TempDir()}
 	if err := os.WriteFile(d.Source+"/restored", nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	r := &Record{Phase: Imported, Dirs: []*Dir{d}}
-	follow := func(volume string, isUnitDown bool) error {
-		node := Node{Locate: func(_, _ string) string { return volume }, Mounts: func(string) bool { return false }}
-		return r.follow(t.Context(), node, nil, isUnitDown)
-	}
-	want := func(situation, verb string, err error) {
-		t.Helper()
-		if err == nil || !strings.Contains(err.Error(), verb+" files that are not in the volume") {
-			t.Errorf("%s: got %v, want a report that the path %s files", situation, err, verb)
-		}
-	}
+	endOfPause := time.Now().Add(time.Hour)
 
-	want("the disk returns while the unit is down", "has", follow(d.Data, true))
-	want("the disk returns while the unit waits for it", "is receiving", follow(d.Data, false))
-	want("the unit starts", "is receiving", r.Remount(t.Context()))
-	d.Data = ""
-	want("the volume returns from another node", "is receiving", follow(t.TempDir(), false))
+	synctest.Test(t, func(t *testing.T) {
+		<-time.After(time.Until(endOfPause))
+		follow := func(volume string, isUnitDown bool) error {
+			node := Node{Locate: func(_, _ string) string { return volume }, Mounts: func(string) bool { return false }}
+			return r.follow(t.Context(), node, nil, isUnitDown)
+		}
+		want := func(situation string, err error) {
+			t.Helper()
+			if err == nil || !strings.Contains(err.Error(), "has files that are not in the volume") {
+				t.Errorf("%s: got %v, want a report of the files", situation, err)
+			}
+		}
+
+		want("the disk returns while the unit is down", follow(d.Data, true))
+		want("the disk returns while the unit waits for it", follow(d.Data, false))
+		want("the unit starts", r.Remount(t.Context()))
+		d.Data = ""
+		want("the volume returns from another node", follow(t.TempDir(), false))
+	})
 }
 
 func TestAChangeOfMountsOutdatesTheOldPath(t *testing.T) {

@@ -1,7 +1,6 @@
 package takeover
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,8 +13,8 @@ import (
 	"supd/supervisor/sys/mountinfo"
 )
 
-// writerGrace is how long after its last change a directory counts as in use by a package's scripts or a restore.
-const writerGrace = time.Minute
+// packageGrace is how long a package's scripts may need an empty directory that they have created.
+const packageGrace = time.Minute
 
 // Node is what the cluster knows about this host.
 type Node struct {
@@ -70,7 +69,7 @@ func (r *Record) follow(ctx context.Context, node Node, mounts []mountinfo.Mount
 	if err := r.checkNotReplaced(mounts); err != nil {
 		return err
 	}
-	if err := cmp.Or(r.checkStillMounted(mounts), r.checkNotFilled()); err != nil && isUnitDown {
+	if err := r.checkStillMounted(mounts); err != nil && isUnitDown {
 		return err
 	}
 
@@ -157,5 +156,5 @@ func (r *Record) recreatedPaths(node Node) (paths []string) {
 func mayBeInUse(dir string) bool {
 	info, statErr := os.Lstat(dir)
 	entries, readErr := os.ReadDir(dir)
-	return statErr != nil || readErr != nil || len(entries) > 0 || time.Since(info.ModTime()).Abs() < writerGrace
+	return statErr != nil || readErr != nil || len(entries) > 0 || time.Since(info.ModTime()).Abs() < packageGrace
 }

@@ -39,16 +39,11 @@ func (r *Record) Remount(ctx context.Context) error {
 	return r.updatePaths(ctx)
 }
 
-// updatePaths has systemd update the old paths, unless a program may still be writing into a bare one. A mount would send the rest of
-// a running restore into the volume. The member does not need the wait, because it has its own mount. A boot and a user start the same
-// unit without this check.
+// updatePaths has systemd update the old paths, unless a bare one has received files. The member runs in either case, because it has its
+// own mount. A boot and a user start the same unit without this check.
 func (r *Record) updatePaths(ctx context.Context) error {
-	for _, path := range r.filledPaths(r.wasAway) {
-		if hasFilesSince(path, time.Now().Add(-writerGrace)) {
-			return fmt.Errorf("%s is receiving files that are not in the volume, so a backup of it would miss the data of %s. "+
-				"A restore into it has no effect, because supd sets those files aside as %[1]s.supd-TIME a minute after the last write. "+
-				"To do so now, stop the program that writes them, and run: systemctl start %[3]s", path, r.Service(), spec.ShellWord(r.mounter()))
-		}
+	if err := r.checkNotFilled(); err != nil {
+		return err
 	}
 	_, err := systemctl.Run(ctx, "start", r.mounter())
 	return err
@@ -93,28 +88,19 @@ func (r *Record) checkStillMounted(mounts []mountinfo.Mount) error {
 	return nil
 }
 
-// checkNotFilled fails if an old path has received files while its volume's disk was away. While the unit is down, a restore may still
-// be writing there, and a mount would send the rest of its files into the volume.
+// checkNotFilled fails if an old path has received files while its volume was away. They may be the first part of a restore, and a mount
+// would send the rest into the volume. Only the operator knows when a restore has ended, because it can pause for any time.
 func (r *Record) checkNotFilled() error {
-	paths := r.filledPaths(func(d *Dir) bool { return r.wasAway(d) && d.IsInVolume() })
-	if len(paths) == 0 {
-		return nil
-	}
-	return fmt.Errorf("%s has files that are not in the volume, so a backup of it would miss the data of %s. "+
-		"A restore into it has no effect, because the unit's next start sets those files aside as %[1]s.supd-TIME. "+
-		"To do so now, run: systemctl start %[3]s", paths[0], r.Service(), spec.ShellWord(r.mounter()))
-}
-
-// filledPaths returns the old paths of the selected directories that have new files in place of their volume.
-func (r *Record) filledPaths(isSelected func(*Dir) bool) (paths []string) {
-	for _, d := range xslices.Filter(r.Dirs, isSelected) {
+	for _, d := range xslices.Filter(r.Dirs, r.wasAway) {
 		for _, path := range d.oldPaths() {
 			if !isSameFile(d.Data, path) && hasNewFiles(path) {
-				paths = append(paths, path)
+				return fmt.Errorf("%s has files that are not in the volume, so a backup of it would miss the data of %s. "+
+					"A restore into it has no effect. To keep those files as %[1]s.supd-TIME and mount the volume, "+
+					"stop any program that writes them, and run: systemctl start %[3]s", path, r.Service(), spec.ShellWord(r.mounter()))
 			}
 		}
 	}
-	return paths
+	return nil
 }
 
 // pathsWithoutVolume returns the old paths that have shown the volume, and have since lost supd's mount. It omits a path above which a
@@ -156,17 +142,12 @@ func sourceName(m mountinfo.Mount) string {
 // so they must not keep the service from starting after a boot. Neither must the empty directories that systemd-tmpfiles creates.
 func hasNewFiles(path string) bool {
 	noteChanged, _ := changeTime(filepath.Join(path, noteName)) // without the note, all files are new
-	return hasFilesSince(path, noteChanged)
-}
-
-// hasFilesSince reports whether a file below the path has changed after the given time.
-func hasFilesSince(path string, since time.Time) bool {
 	hasNew := false
 	_ = filepath.WalkDir(path+string(os.PathSeparator), func(file string, entry fs.DirEntry, err error) error { // the function returns no error
 		if err != nil || entry.IsDir() {
 			return nil //nolint:nilerr // a missing path has no files
 		}
-		if changed, exists := changeTime(file); exists && changed.After(since) {
+		if changed, exists := changeTime(file); exists && changed.After(noteChanged) {
 			hasNew = true
 			return fs.SkipAll
 		}

@@ -130,8 +130,8 @@ func (h *manualHosts) restoreImportedRedis() {
 	h.must(1, volume+"umount /var/lib/redis && mount -t tmpfs absent $volume")
 	h.until(1, "! test -e /var/lib/redis")
 	h.must(1, volume+"systemctl start --no-block redis-server && mkdir /var/lib/redis && touch /var/lib/redis/first && umount $volume")
-	h.until(1, `touch /var/lib/redis/rest && systemctl is-active redis-server && supctl status | tr -s ' \n' ' ' | grep 'redis is receiving files'`)
-	h.until(1, "mountpoint /var/lib/redis")
+	h.until(1, `touch /var/lib/redis/rest && systemctl is-active redis-server && supctl status | tr -s ' \n' ' ' | grep 'redis has files that'`)
+	h.must(1, "! mountpoint /var/lib/redis && "+mountVolume+" && mountpoint /var/lib/redis")
 	h.must(1, "! test -e /var/lib/redis/rest && ls /var/lib/redis.supd-*/rest && systemctl stop redis-server")
 
 	// A mount over supd's own also propagates to the volume's directory.
