@@ -21,7 +21,8 @@ type BackupRecord struct {
 	FullRequested bool `json:"fullRequested,omitempty"`
 	// AwaitsRequest means that the set may have lost its data, so that the schedule is suspended until a user requests a run.
 	AwaitsRequest bool `json:"awaitsRequest,omitempty"`
-	// IsPinned means that a new member may be empty, so that only the member of LastSuccess runs the backup. A success or a request ends that.
+	// IsPinned means that a new member may be empty, so that only the member of LastSuccess runs the backup. A success ends that.
+	// For requests, see AwaitsPinnedMember.
 	IsPinned bool `json:"isPinned,omitempty"`
 
 	Running     *BackupRun `json:"running,omitempty"`

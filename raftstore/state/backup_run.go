@@ -72,11 +72,13 @@ func (c *RequestBackup) apply(t *tx) *spec.Error {
 			c.Name, c.Set, why, spec.WithNamespace(c.Set, c.Namespace))
 	}
 	becomesFull := c.Full && !b.FullRequested
-	if !b.Requested.IsZero() && !becomesFull && !b.IsPinned {
+	endsPin := t.AwaitsPinnedMember(s, b)
+	if !b.Requested.IsZero() && !becomesFull && !endsPin {
 		return nil
 	}
 
-	b.Requested, b.AwaitsRequest, b.IsPinned = t.now, false, false
+	b.Requested, b.AwaitsRequest = t.now, false
+	b.IsPinned = b.IsPinned && !endsPin
 	b.FullRequested = b.FullRequested || c.Full
 	t.saveBackup(s, b.BackupRecord)
 	t.event(c.Namespace, "statefulset/"+c.Set, "BackupRequested", "backup %s requested", c.Name)
@@ -256,6 +258,13 @@ func (t *tx) hasSource(m *Member, r BackupRecord) bool {
 // Allows reports whether neither AwaitsRequest nor IsPinned keeps the backup from running on m.
 func (r *BackupRecord) Allows(m *Member) bool {
 	return !r.AwaitsRequest && (!r.IsPinned || m.Ordinal == r.LastSuccess.Ordinal)
+}
+
+// AwaitsPinnedMember reports whether b is pinned, and cannot run on its member now. Only then does a request end the pin, because a
+// retry would otherwise pass over the member that has the data.
+func (v *View) AwaitsPinnedMember(s *Set, b Backup) bool {
+	canRun := func(m *Member) bool { return b.Allows(m) && v.CanBackUp(s, m, b.Definition) }
+	return b.IsPinned && !slices.ContainsFunc(v.SetMembers(s.Meta.Namespace, s.Meta.Name), canRun)
 }
 
 // WhyHeld explains AwaitsRequest or IsPinned, and says how to end it.

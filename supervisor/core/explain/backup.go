@@ -39,14 +39,13 @@ func (d *diagnosis) backupState(b state.Backup) backupState {
 		LastSuccess: d.backupRun(b.LastSuccess),
 		LastFailure: d.backupRun(b.LastFailure),
 	}}
-	out.oneMember = d.set.Replicas() == 1 || (d.set.Spec.Failover != nil && b.Definition.Role == spec.RolePrimary)
+	out.oneMember = b.IsPinned || d.set.Replicas() == 1 || (d.set.Spec.Failover != nil && b.Definition.Role == spec.RolePrimary)
 	if b.Running == nil {
 		out.Next = timePtr(b.Due())
-		isDue := !d.facts.Now.Before(b.Due())
-		if isDue {
+		if !d.facts.Now.Before(b.Due()) {
 			out.Blocked = d.view.BackupBlocked(d.set, b.Definition)
 		}
-		if waitsForPinned := b.IsPinned && isDue && out.Blocked == ""; b.AwaitsRequest || waitsForPinned {
+		if waitsForPinned := out.Blocked == "" && d.view.AwaitsPinnedMember(d.set, b); b.AwaitsRequest || waitsForPinned {
 			out.Blocked = b.WhyHeld(d.set)
 		}
 	}

@@ -223,12 +223,8 @@ func TestABackupWaitsForAUserOnceTheSetHasLostItsData(t *testing.T) {
 		b.do(&state.AbandonVolume{Namespace: "default", Name: "data-web-0"})
 		b.converge()
 	}
-	parallel := func(s *spec.StatefulSetSpec) {
-		withBackup("")(s)
-		s.PodManagementPolicy = spec.Parallel
-	}
 	grow := func(b *fixture) {
-		b.mustSet(2, "a", parallel)
+		b.mustSet(2, "a", parallelWithBackup)
 		b.converge()
 	}
 	growWhileStopped := func(b *fixture) {
@@ -241,7 +237,7 @@ func TestABackupWaitsForAUserOnceTheSetHasLostItsData(t *testing.T) {
 		return func(b *fixture) {
 			seen.Epoch = b.member(0).Epoch
 			b.see(b.member(0), seen)
-			b.mustSet(2, "a", parallel)
+			b.mustSet(2, "a", parallelWithBackup)
 			b.settle()
 			b.report(spec.MemberRunning, 1)
 		}
@@ -325,4 +321,40 @@ func TestABackupWaitsForAUserOnceTheSetHasLostItsData(t *testing.T) {
 			b.startsBackupOn(0)
 		})
 	}
+}
+
+func parallelWithBackup(s *spec.StatefulSetSpec) {
+	withBackup("")(s)
+	s.PodManagementPolicy = spec.Parallel
+}
+
+// After a failure the members take turns, so a request that ended the pin would run the backup on the empty member.
+func TestARequestKeepsABackupOnThePinnedMember(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t, "n1", "n2", "n3")
+	b.running(1)
+	b.mustSet(1, "a", withBackup(""))
+	b.startsBackupOn(0)
+	b.endBackup("")
+	request := &state.RequestBackup{Namespace: "default", Set: "web", Name: "nightly"}
+
+	b.do(&state.SetStopped{Namespace: "default", Set: "web", Stopped: true})
+	b.converge()
+	b.mustSet(2, "a", parallelWithBackup)
+	b.do(&state.SetStopped{Namespace: "default", Set: "web"})
+	b.converge()
+	for range 2 {
+		b.do(request)
+		b.startsBackupOn(0)
+		b.endBackup("exit status 1")
+	}
+
+	// Without its member, the backup runs elsewhere on request. Status must not offer that command without the warning.
+	b.report(spec.MemberRunning, 1)
+	b.see(b.member(0), state.Observation{Epoch: b.member(0).Epoch, Phase: spec.MemberFailed, Reason: spec.ReasonVolumeMissing})
+	if problems := fmt.Sprint(b.problems()); !strings.Contains(problems, "a run could overwrite the last backup") {
+		t.Errorf("got the problems %s, want one that warns about the empty member", problems)
+	}
+	b.do(request)
+	b.startsBackupOn(1)
 }
