@@ -309,6 +309,14 @@ groups:
           summary: Node {{ $labels.node }} has an error that keeps it from participating in Raft.
           command: supctl cluster status
 
+      - alert: SupdHostInTrouble
+        expr: supd_host_trouble == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: A setting or an old data path on node {{ $labels.node }} affects its members or their backups.
+          command: supctl status
+
       - alert: SupdSnapshotFailing
         expr: supd_snapshot_trouble == 1
         for: 15m

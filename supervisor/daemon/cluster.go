@@ -123,7 +123,9 @@ func (c *cluster) Status() explain.NodeReport {
 		}
 	}
 
-	rs.Warning = joinClauses(rs.Warning, c.host.trouble()) // last, because it ends with a command
+	onHost := c.host.trouble()
+	rs.Warning = joinClauses(rs.Warning, onHost) // last, because it ends with a command
+	rs.HasHostTrouble = onHost != ""
 	return rs
 }
 

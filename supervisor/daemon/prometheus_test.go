@@ -237,7 +237,7 @@ tests:
       - {expr: 'count(ALERTS)', eval_time: 65m}
 `
 
-// replaySlowFaults provokes the alerts of archives, certificates and databases with recorded series. The real faults last for minutes or days.
+// replaySlowFaults provokes the alerts of archives, certificates, databases and hosts with recorded series. The real faults last for minutes or days.
 func (w *watched) replaySlowFaults() {
 	const set = `job="supd", namespace="shop", statefulset="db"`
 	for alert, series := range map[string]string{
@@ -247,6 +247,7 @@ func (w *watched) replaySlowFaults() {
 		"SupdArchiveInaccessible":         `supd_archive_members_without_access{` + set + `}`,
 		"SupdMemberCertificateNotRenewed": `supd_member_certificate_failing{` + set + `, member="db-0"}`,
 		"SupdDatabaseNearLimit":           `supd_member_notice{` + set + `, member="db-0", notice="transaction-age"}`,
+		"SupdHostInTrouble":               `supd_host_trouble{job="supd", node="n1"}`,
 		"SupdVacuumHeldBack":              `supd_member_notice{` + set + `, member="db-0", notice="old-transaction"}`,
 	} {
 		w.replay(fmt.Sprintf(faultSeries, series, alert))

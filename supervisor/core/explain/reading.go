@@ -33,6 +33,8 @@ type NodeReport struct {
 	Rejoin    bool     // its log or state has diverged, so it needs supd recover --rejoin
 	// Warning describes a problem that needs attention although the node still works, or is "".
 	Warning string
+	// HasHostTrouble is set if Warning includes something on the host that affects members.
+	HasHostTrouble bool
 	// NoSnapshot is set if the scheduled snapshot cannot be written. Snapshot is when the latest one
 	// was written, or zero if there is none.
 	NoSnapshot bool

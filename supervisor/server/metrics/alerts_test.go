@@ -206,6 +206,7 @@ var incidents = []struct {
 	{"SupdFrozen", series{"supd_cluster_frozen": spell("0", "1")}},
 	{"SupdStateDiffers", series{"supd_state_differs": spell("0", "1")}},
 	{"SupdNodeInTrouble", series{"supd_raft_trouble": spell("0", "1")}},
+	{"SupdHostInTrouble", series{"supd_host_trouble": spell("0", "1")}},
 	{"SupdSnapshotFailing", series{"supd_snapshot_trouble": spell("0", "1")}},
 	{"SupdSnapshotTooOld", series{
 		`supd_backup_last_success_timestamp_seconds{kind="snapshot"}`: "0x159 4800x39", `supd_backup_interval_seconds{kind="snapshot"}`: "900x199",

@@ -14,6 +14,8 @@ func (s sink) raft(rd explain.Reading) {
 	s.gauge("supd_raft_has_leader", "1 if this node has a known leader.", oneIf(rd.Report.Leader != ""))
 	s.gauge("supd_raft_trouble", "1 if a fault keeps this node from taking part in replication, such as an unwritable Raft log, "+
 		"an unsupported log entry, or state that differs from the majority.", oneIf(rd.Report.Trouble != ""))
+	s.gauge("supd_host_trouble", "1 if something on this node's host affects members, such as an old data path that does not show its volume.",
+		oneIf(rd.Report.HasHostTrouble))
 
 	s.gauge("supd_state_differs", "1 if this node's state differs from other nodes at the same Raft log index.", oneIf(rd.Report.State.Differs != nil))
 	s.gauge("supd_state_compared_index",

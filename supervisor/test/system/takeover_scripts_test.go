@@ -131,7 +131,10 @@ func (h *manualHosts) restoreImportedRedis() {
 	h.until(1, "! test -e /var/lib/redis")
 	h.must(1, volume+"systemctl start --no-block redis-server && mkdir /var/lib/redis && touch /var/lib/redis/first && umount $volume")
 	h.until(1, `touch /var/lib/redis/rest && systemctl is-active redis-server && supctl status | tr -s ' \n' ' ' | grep 'redis has files that'`)
+	const metrics = `perl -MIO::Socket::UNIX -e '$s = IO::Socket::UNIX->new("/run/supd/supd.sock"); print $s "GET /metrics HTTP/1.0\r\n\r\n"; print <$s>'`
+	h.must(1, metrics+" | grep -x 'supd_host_trouble 1'")
 	h.must(1, "! mountpoint /var/lib/redis && "+mountVolume+" && mountpoint /var/lib/redis")
+	h.until(1, metrics+" | grep -x 'supd_host_trouble 0'")
 	h.must(1, "! test -e /var/lib/redis/rest && ls /var/lib/redis.supd-*/rest && systemctl stop redis-server")
 
 	// A mount over supd's own also propagates to the volume's directory.
