@@ -47,6 +47,14 @@ func (h *manualHosts) refusesMove(host int, command, want string) {
 	h.must(host, "kill -0 "+pid)
 }
 
+// awaitHeartbeat waits until a host that has booted is ready because of a new heartbeat. After a quick boot, the state from before
+// it is shown for the rest of known.Grace, so the node can be Ready, then Unknown, and then Ready again.
+func (h *manualHosts) awaitHeartbeat(host int) {
+	h.t.Helper()
+	h.until(host, fmt.Sprintf(`supctl get node h%d -o json | grep '"leaseUntil": *"'`, host))
+	h.until(host, fmt.Sprintf("supctl get node h%d | grep -w Ready", host))
+}
+
 // TestLabUnitsSurviveInterruptedMoves kills the import and the undo in each step, and continues in each direction. One of
 // the two cases of a step also cuts the host's power.
 func TestLabUnitsSurviveInterruptedMoves(t *testing.T) {
@@ -59,7 +67,6 @@ func TestLabUnitsSurviveInterruptedMoves(t *testing.T) {
 		h.ledgerRunsAs(1, map[string]string{importLedger: "ledger-0", undoLedger: "systemd"}[command])
 		if command == undoLedger {
 			h.until(1, "! { supctl get volumes -o json; supctl get nodes -o json; findmnt; systemctl list-unit-files 'supd*'; } | grep ledger")
-			h.until(1, importLedger+" --dry-run") // after a boot, the node's own list shows it as ready before the leader does
 		}
 	}
 
@@ -79,7 +86,7 @@ func TestLabUnitsSurviveInterruptedMoves(t *testing.T) {
 				if i == withCut {
 					h.doInLab("cut", "1")
 					h.doInLab("boot", "1")
-					h.until(1, "supctl get nodes | grep -w Ready")
+					h.awaitHeartbeat(1)
 				}
 				h.must(1, "systemd-tmpfiles --create ledger.conf && systemctl reset-failed && systemctl start --no-block ledger")
 				finish(next)
