@@ -141,9 +141,15 @@ func (a *Agent) steerUnits(ctx context.Context) error {
 	for {
 		changed := a.opts.Views.Changed()
 		units, problem := a.tools.units.Units()
+		pause := time.Second
 		for _, unit := range units {
-			if a.lease.Fresh(a.opts.Views.View()).Caught {
-				problem = errors.Join(problem, unit.Steer(ctx, func() unitproxy.Desire { return a.desireFor(unit) }))
+			if !a.lease.Fresh(a.opts.Views.View()).Caught {
+				continue
+			}
+			isDeferred, err := unit.Steer(ctx, func() unitproxy.Desire { return a.desireFor(unit) })
+			problem = errors.Join(problem, err)
+			if isDeferred { // the member is down meanwhile
+				pause = 50 * time.Millisecond
 			}
 		}
 		if problem != nil && problem.Error() != lastProblem && ctx.Err() == nil {
@@ -156,7 +162,7 @@ func (a *Agent) steerUnits(ctx context.Context) error {
 		}
 		select {
 		case <-changed:
-		case <-time.After(time.Second):
+		case <-time.After(pause):
 		case <-ctx.Done():
 		}
 		if !retry.Pause(ctx, 10*time.Millisecond) {

@@ -250,6 +250,8 @@ func (s unitState) isUp() bool {
 	return !slices.Contains([]string{"", "inactive", "failed", "deactivating"}, s.active)
 }
 
+func (s unitState) isStopping() bool { return s.active == "deactivating" }
+
 // isWanted reports whether the unit would be up after its job.
 func (s unitState) isWanted() bool {
 	return s.job == "start" || s.job == "restart" || (s.isUp() && s.job != "stop")

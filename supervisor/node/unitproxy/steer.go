@@ -68,8 +68,8 @@ func isSamePolicy(a, b spec.Restart) bool {
 }
 
 // Steer makes the unit follow the member's desired state. It calls desire after it has read the agenda, so that it never
-// answers a stop with the desired state from before that stop.
-func (u Unit) Steer(ctx context.Context, desire func() Desire) error {
+// answers a stop with the desired state from before that stop. isDeferred means that a start waits for the end of the unit's stop.
+func (u Unit) Steer(ctx context.Context, desire func() Desire) (isDeferred bool, _ error) {
 	var next order
 	err := u.editAgenda(ctx, func(ctx context.Context, a *Agenda) error {
 		gate, err := u.Gate.Read()
@@ -80,6 +80,13 @@ func (u Unit) Steer(ctx context.Context, desire func() Desire) error {
 		a.recheckUnitPolicy(ctx, desired.Policy)
 		if *a, next = steer(*a, gate, desired); next != startUnit {
 			return nil
+		}
+
+		// systemd tries a queued start at each stage of a stop, and counts every try toward the start limit. A start that was queued
+		// now could therefore fail the unit, and leave the member down.
+		unit, err := stateOf(ctx, a.Service)
+		if isDeferred = unit.isStopping(); err != nil || isDeferred {
+			return err
 		}
 
 		isQueued, err := Paused{Unit: a.Service, WasEnabled: a.WasEnabled}.Resume(ctx)
@@ -99,7 +106,7 @@ func (u Unit) Steer(ctx context.Context, desire func() Desire) error {
 	if err == nil && next == stopUnit {
 		_, err = u.requestStop(ctx, ForMaintenance)
 	}
-	return err
+	return isDeferred, err
 }
 
 // StopCause is why supd stops a member.
@@ -122,11 +129,11 @@ func owesStart(a Agenda, unit unitState, cause StopCause) bool {
 	return unit.isWanted() || retriesOwnStart || (cause == ByUser && unit.active == "failed")
 }
 
-// requestStop queues the stop of the unit, and notes what to start afterward. isUp reports whether the unit has yet to stop.
+// requestStop queues the stop of the unit, and notes what to start afterward. isUp reports whether the unit has yet to finish a stop.
 func (u Unit) requestStop(ctx context.Context, cause StopCause) (isUp bool, _ error) {
 	err := u.editAgenda(ctx, func(ctx context.Context, a *Agenda) error {
 		unit, err := stateOf(ctx, a.Service)
-		isUp = unit.isUp() || unit.isWanted()
+		isUp = unit.isUp() || unit.isWanted() || unit.isStopping()
 		if err != nil || !owesStart(*a, unit, cause) {
 			return err
 		}
@@ -171,7 +178,8 @@ func (u Unit) Stop(ctx context.Context, cause StopCause, stopServer func()) erro
 	return err
 }
 
-// awaitTurn returns when systemd has begun to stop the proxy. It repeats its request, because a start would replace the stop.
+// awaitTurn returns when the proxy has closed the gate, or the unit is down. Before that, the member's next start could pass the gate.
+// It repeats its request, because a start would replace the stop.
 func (u Unit) awaitTurn(ctx context.Context, cause StopCause) error {
 	ctx, cancel := context.WithTimeout(ctx, dependentsPatience)
 	defer cancel()

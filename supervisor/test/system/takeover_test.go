@@ -55,6 +55,22 @@ func (h *manualHosts) awaitHeartbeat(host int) {
 	h.until(host, fmt.Sprintf("supctl get node h%d | grep -w Ready", host))
 }
 
+// TestLabUnitsRestartWithinTheirStartLimit restarts a member whose unit is still stopping when the member may run again.
+func TestLabUnitsRestartWithinTheirStartLimit(t *testing.T) {
+	waittest.Long(t)
+	h := &manualHosts{t: t, lab: newTakeoverLab(t)}
+	h.doInLab("new", "1", "installed")
+	h.must(1, "supd init && sh ledger.sh && "+importLedger)
+
+	const slowStop = `[Unit]\nStartLimitIntervalSec=1h\nStartLimitBurst=1\n[Service]\nExecStopPost=sleep 3`
+	h.must(1, "printf '"+slowStop+"' >/etc/systemd/system/ledger.service.d/zzz-slow.conf && systemctl daemon-reload")
+	pid := h.must(1, "pgrep -ox ledger")
+	h.must(1, "supctl wait sts/ledger --for=healthy && supctl restart ledger --wait --timeout 1m")
+	h.must(1, "! kill -0 "+pid)
+	h.until(1, "systemctl is-active ledger")
+	h.ledgerRunsAs(1, "ledger-0")
+}
+
 // TestLabUnitsSurviveInterruptedMoves kills the import and the undo in each step, and continues in each direction. One of
 // the two cases of a step also cuts the host's power.
 func TestLabUnitsSurviveInterruptedMoves(t *testing.T) {
