@@ -194,6 +194,6 @@ func TestHelp(t *testing.T) {
 		}
 	}
 	walk(nil)
-	shared := manualtest.SharedFlags{Title: "Definition flags", Line: `(filename|images|only-sets|recursive|var|var-file) `, Command: "supctl apply"}
+	shared := manualtest.SharedFlags{Title: "Definition flags", Line: `(filename|images|only-sets|recursive|var|var-file)[ []`, Command: "supctl apply"}
 	manualtest.Printed(t, *update, "../../configs/docs/reference/supctl.md", "commands", manualtest.CommandPage(commands, shared))
 }

@@ -11,7 +11,7 @@ import (
 type Command struct{ Path, Short, Help string }
 
 var (
-	helpFlag    = regexp.MustCompile(`(?m)^ +-h, --help .*\n`)
+	helpFlag    = regexp.MustCompile(`(?m)^ +-h, --help\b.*\n`)
 	listedAbove = regexp.MustCompile(`(?ms)^(Global Flags|Available Commands):\n.*?(\n\n|\z)`)
 	moreHelp    = regexp.MustCompile(`(?m)^Use ".*" for more information about a command\.\n`)
 	noFlags     = regexp.MustCompile(`(?m)^Flags:\n(\n|\z)`)

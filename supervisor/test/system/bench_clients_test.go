@@ -36,7 +36,7 @@ func installNodeDrivers(b *testing.B, dir string) {
 	if _, err := exec.LookPath("npm"); err != nil {
 		b.Skipf("NOT measured: %v (apt-get install npm)", err)
 	}
-	install := exec.Command("npm", "install", "--prefix", dir, "--ignore-scripts", "--no-audit", "--no-fund", "ioredis@5.9.2", "mysql2@3.26.4")
+	install := exec.Command("npm", "install", "--prefix", dir, "--ignore-scripts", "--no-audit", "--no-fund", "ioredis@6.2.0", "mysql2@3.27.0")
 	if out, err := install.CombinedOutput(); err != nil {
 		b.Fatalf("%s: %v: %s", install, err, out)
 	}
