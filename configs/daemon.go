@@ -237,7 +237,7 @@ func listHook(from, to reflect.Type, data any) (any, error) {
 		return data, nil
 	}
 	out := []string{}
-	for _, part := range strings.Split(s, ",") {
+	for part := range strings.SplitSeq(s, ",") {
 		if part = strings.TrimSpace(part); part != "" {
 			out = append(out, part)
 		}
@@ -373,7 +373,7 @@ func (d Daemon) Check() error {
 	oneOf("keeper_managed", d.KeeperManaged, KeeperBySupd, KeeperBySystemd)
 	oneOf("log_level", d.LogLevel, "debug", "info", "warn", "error")
 	oneOf("log_format", d.LogFormat, "text", "json")
-	for _, label := range strings.Split(d.Zone, ".") {
+	for label := range strings.SplitSeq(d.Zone, ".") {
 		if err := spec.CheckLabel(label); err != nil {
 			bad("zone", "%q is not a valid DNS domain: %v", d.Zone, err)
 			break

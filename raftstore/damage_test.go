@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -160,9 +161,7 @@ func checkDamage(t *testing.T, files map[string][]byte) {
 	n := damageSeeds(t)
 	for seed := base; seed < base+n; seed++ {
 		spoiled := map[string][]byte{}
-		for name, b := range files {
-			spoiled[name] = b
-		}
+		maps.Copy(spoiled, files)
 		how := spoil(rand.New(rand.NewPCG(seed, 1)), spoiled)
 		dir := filepath.Join(t.TempDir(), "spoiled")
 		writeFiles(t, dir, spoiled)

@@ -119,7 +119,7 @@ func (d *describer) section(title string, g grid) {
 		d.app.printf("  none\n")
 		return
 	}
-	for _, line := range strings.Split(strings.TrimSuffix(g.String(), "\n"), "\n") {
+	for line := range strings.SplitSeq(strings.TrimSuffix(g.String(), "\n"), "\n") {
 		d.app.printf("  %s\n", line)
 	}
 }

@@ -116,7 +116,7 @@ func folded(text, indent string) drawn {
 	const width = 90
 	var lines []string
 	line := indent
-	for _, word := range strings.Fields(text) {
+	for word := range strings.FieldsSeq(text) {
 		if len(line)+len(word) >= width && line != indent {
 			lines = append(lines, strings.TrimRight(line, " "))
 			line = indent

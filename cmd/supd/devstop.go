@@ -329,8 +329,7 @@ func (c *devCluster) drainKeeper(hurry context.Context, n *devNode) error {
 		version = t.Version
 
 		left := 0
-		for i := len(t.Processes) - 1; i >= 0; i-- {
-			p := t.Processes[i]
+		for _, p := range slices.Backward(t.Processes) {
 			if p.Gone() {
 				continue
 			}

@@ -72,7 +72,7 @@ func fill(object, field string) string {
 	name, gone := strings.CutPrefix(field, "-")
 	name, _, _ = strings.Cut(name, ":")
 	var kept []string
-	for _, f := range strings.Split(object, "; ") {
+	for f := range strings.SplitSeq(object, "; ") {
 		if n, _, _ := strings.Cut(f, ":"); f != "" && n != name {
 			kept = append(kept, f)
 		}

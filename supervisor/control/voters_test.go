@@ -25,7 +25,7 @@ func servers(n, v int) []Server {
 // silent, "x" for dead, "g" for gone and "~" for not fit.
 func stand(text string) []Standing {
 	var out []Standing
-	for _, w := range strings.Fields(text) {
+	for w := range strings.FieldsSeq(text) {
 		s := Standing{Server: Server{ID: w[:2]}, Rack: w[:1], Alive: true, Fit: true}
 		for _, c := range w[2:] {
 			switch c {

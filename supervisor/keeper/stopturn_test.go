@@ -24,7 +24,7 @@ func TestStopTurns(t *testing.T) {
 		{"1s 2s 3s 10s", "0s 5s 5s 5s", "10s"},
 	} {
 		var timeouts []time.Duration
-		for _, f := range strings.Fields(c.timeouts) {
+		for f := range strings.FieldsSeq(c.timeouts) {
 			d, err := time.ParseDuration(f)
 			if err != nil {
 				t.Fatal(err)

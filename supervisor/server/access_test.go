@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -337,12 +338,8 @@ func TestOnlyNodesForwardForOthers(t *testing.T) {
 		"a node":                       {client.HeaderRole: "node", client.HeaderName: "node-2"},
 	} {
 		node.header = map[string]string{}
-		for k, v := range admin {
-			node.header[k] = v
-		}
-		for k, v := range change {
-			node.header[k] = v
-		}
+		maps.Copy(node.header, admin)
+		maps.Copy(node.header, change)
 		if resp := g.ask(node, "PUT", "/v1/accounts/evil", `{"role":"admin"}`); resp.StatusCode != 401 && resp.StatusCode != 403 {
 			t.Errorf("a node that forwards for %s got status %d, want 401 or 403", what, resp.StatusCode)
 		}

@@ -117,7 +117,7 @@ var viewHash = regexp.MustCompile(`"hash": "[0-9a-f]{64}"`)
 // maskRequests hides the counter that depends on the order of requests.
 func maskRequests(b []byte) []byte {
 	var out [][]byte
-	for _, line := range bytes.Split(b, []byte("\n")) {
+	for line := range bytes.SplitSeq(b, []byte("\n")) {
 		if bytes.HasPrefix(line, []byte("supd_api_requests_total ")) || bytes.HasPrefix(line, []byte("supd_api_errors_total ")) {
 			line = append(line[:bytes.IndexByte(line, ' ')+1:bytes.IndexByte(line, ' ')+1], '#')
 		}

@@ -34,10 +34,7 @@ func (s *Server) journal(e state.Entry, res state.Result, err error) {
 // journalAttrs returns who requested an entry, from where, what and why. All text is in values, which slog quotes, so
 // none can end the line or add a key.
 func journalAttrs(e state.Entry) []any {
-	who, from := e.Who, ""
-	if at := strings.LastIndexByte(who, '@'); at >= 0 {
-		who, from = who[:at], who[at+1:]
-	}
+	who, from, _ := strings.CutLast(e.Who, "@")
 	attrs := []any{"who", who, "from", from, "action", state.Kind(e.Cmd)}
 	cmd := reflect.ValueOf(e.Cmd).Elem()
 	for _, name := range journaledFields {

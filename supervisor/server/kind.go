@@ -166,11 +166,11 @@ func allRevisions(rd explain.Reading, ns string) []object {
 }
 
 func oneRevision(rd explain.Reading, ns, name string) (object, bool) {
-	i := strings.LastIndexByte(name, '-')
-	if i <= 0 {
+	set, hash, found := strings.CutLast(name, "-")
+	if !found || set == "" {
 		return object{}, false
 	}
-	return objectOf(rd, rd.View.Revision(ns, name[:i], name[i+1:]), revisionObject)
+	return objectOf(rd, rd.View.Revision(ns, set, hash), revisionObject)
 }
 
 func nodeObject(rd explain.Reading, n *state.Node) object {

@@ -256,7 +256,7 @@ func TestEveryFieldIsRefusedOrHarmless(t *testing.T) {
 	hasRow := map[string]bool{}
 	fieldsOf(reflect.TypeFor[spec.StatefulSetSpec](), hasRow)
 	fieldsOf(reflect.TypeFor[spec.ProgramSpec](), hasRow)
-	for _, field := range strings.Fields(listed) {
+	for field := range strings.FieldsSeq(listed) {
 		if _, exists := hasRow[field]; !exists {
 			t.Errorf("%s is listed, but no such field exists", field)
 		}

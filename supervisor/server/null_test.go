@@ -148,7 +148,7 @@ func callsOf(t *testing.T, rt server.Route) (calls []apiCall) {
 		path, set := strings.NewReplacer("{ns}", spec.DefaultNS, "{name}", name, "{id}", name).Replace(rt.Pattern), bareSet(name, 1)
 		switch {
 		case rt.Method == http.MethodGet && strings.HasSuffix(path, "/plan"):
-			for _, action := range strings.Fields("restart undo scale pause resume delete drain cordon uncordon") {
+			for action := range strings.FieldsSeq("restart undo scale pause resume delete drain cordon uncordon") {
 				calls = append(calls, apiCall{path: path + "?replicas=1&action=" + action})
 			}
 		case rt.Method == http.MethodGet:

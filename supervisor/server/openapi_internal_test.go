@@ -18,7 +18,7 @@ func TestShapesMatchTheRoutes(t *testing.T) {
 		if rt.Does != "" && rt.Method == http.MethodGet && sh.out == nil && sh.media == "" {
 			t.Errorf("%s has no response type. Add a line to routeShapes", key)
 		}
-		for _, name := range strings.Fields(sh.parameters) {
+		for name := range strings.FieldsSeq(sh.parameters) {
 			if parameterHelp[name] == "" {
 				t.Errorf("parameter %s of %s is missing from parameterHelp", name, key)
 			}

@@ -59,7 +59,7 @@ func parseRequirement(p string) (requirement, bool) {
 			inner, ok1 := strings.CutPrefix(list, "(")
 			inner, ok2 := strings.CutSuffix(inner, ")")
 			r := requirement{key: strings.TrimSpace(k), op: strings.TrimSpace(op)}
-			for _, v := range strings.Split(inner, ",") {
+			for v := range strings.SplitSeq(inner, ",") {
 				r.values = append(r.values, strings.TrimSpace(v))
 			}
 			return r, ok1 && ok2 && validKey(r.key)

@@ -188,7 +188,7 @@ func hasErrors(problems []spec.Problem) bool {
 
 func acceptUnhealthy(r *http.Request) []string {
 	var out []string
-	for _, n := range strings.Split(r.URL.Query().Get("acceptUnhealthy"), ",") {
+	for n := range strings.SplitSeq(r.URL.Query().Get("acceptUnhealthy"), ",") {
 		if n = strings.TrimSpace(n); n != "" {
 			out = append(out, n)
 		}

@@ -17,16 +17,12 @@ func InitProcess(step string) string { return "init-" + step }
 
 // SplitMember splits "web-0" into "web" and 0.
 func SplitMember(name string) (set string, ordinal int, ok bool) {
-	i := strings.LastIndexByte(name, '-')
-	if i <= 0 || i == len(name)-1 {
-		return "", 0, false
-	}
-	digits := name[i+1:]
+	set, digits, _ := strings.CutLast(name, "-")
 	n, err := strconv.Atoi(digits)
-	if err != nil || n < 0 || strconv.Itoa(n) != digits {
+	if set == "" || err != nil || n < 0 || strconv.Itoa(n) != digits {
 		return "", 0, false
 	}
-	return name[:i], n, true
+	return set, n, true
 }
 
 // VolumeName returns a name such as "data-web-0".

@@ -17,7 +17,7 @@ func program() *ProgramSpec {
 		Scratch:   []ScratchDir{{Name: "run", MountPath: "/run/mysqld"}},
 		Files:     []File{{Path: "/etc/my.cnf", Content: "program"}},
 		Readiness: &Probe{TCP: &TCPDial{Port: "sql"}},
-		Stop:      Stop{Timeout: ptr(Duration(time.Minute))},
+		Stop:      Stop{Timeout: new(Duration(time.Minute))},
 	}
 }
 

@@ -9,14 +9,12 @@ import (
 	"time"
 )
 
-func ptr[T any](v T) *T { return &v }
-
 // sound returns a valid set. Each test makes one thing in it invalid.
 func sound() *StatefulSet {
 	return &StatefulSet{
 		Metadata: Meta{Name: "web"},
 		Spec: StatefulSetSpec{
-			Replicas: ptr(3),
+			Replicas: new(3),
 			Volumes:  []VolumeSpec{{Name: "data", Size: "1Gi"}},
 			Scratch:  []ScratchDir{{Name: "tmp", MountPath: "/tmp"}},
 			Init:     []InitStep{{Name: "prepare", Once: true, Exec: Exec{Command: []string{"true"}}}},
@@ -50,13 +48,13 @@ func TestValidate(t *testing.T) {
 		{"invalid set name", "metadata.name", "DNS label", func(s *StatefulSet) { s.Metadata.Name = "Web" }, false},
 		{"member name too long", "metadata.name", "Shorten the set's name by 3", func(s *StatefulSet) {
 			s.Metadata.Name = strings.Repeat("a", 63)
-			s.Spec.Replicas, s.Spec.Volumes, s.Spec.Init = ptr(12), nil, nil
+			s.Spec.Replicas, s.Spec.Volumes, s.Spec.Init = new(12), nil, nil
 			s.Spec.Processes[0].Mounts = nil
 		}, false},
 		{"volume name too long", "spec.volumes[0].name", "Shorten", func(s *StatefulSet) { s.Metadata.Name = strings.Repeat("a", 58) }, false},
 		{"invalid namespace", "metadata.namespace", "DNS label", func(s *StatefulSet) { s.Metadata.Namespace = "a.b" }, false},
 		{"invalid label value", "metadata.labels.a", "label value", func(s *StatefulSet) { s.Metadata.Labels = map[string]string{"a": "b c"} }, false},
-		{"negative replicas", "spec.replicas", "between", func(s *StatefulSet) { s.Spec.Replicas = ptr(-1) }, false},
+		{"negative replicas", "spec.replicas", "between", func(s *StatefulSet) { s.Spec.Replicas = new(-1) }, false},
 		{"misspelled management policy", "spec.podManagementPolicy", `Did you mean "Parallel"?`, func(s *StatefulSet) { s.Spec.PodManagementPolicy = "Paralel" }, false},
 		{"maxUnavailable of zero", "spec.updateStrategy.rollingUpdate.maxUnavailable", "at least 1", func(s *StatefulSet) {
 			s.Spec.UpdateStrategy.RollingUpdate = &RollingUpdateOptions{MaxUnavailable: "0"}
@@ -87,7 +85,7 @@ func TestValidate(t *testing.T) {
 		{"liveness probe with a success threshold", "spec.processes[0].liveness.successThreshold", "must be 1", func(s *StatefulSet) {
 			main(s).Liveness = &Probe{TCP: &TCPDial{Port: "80"}, SuccessThreshold: 2}
 		}, false},
-		{"probe period of zero", "spec.processes[0].readiness.period", "greater than zero", func(s *StatefulSet) { main(s).Readiness.Period = ptr(Duration(0)) }, false},
+		{"probe period of zero", "spec.processes[0].readiness.period", "greater than zero", func(s *StatefulSet) { main(s).Readiness.Period = new(Duration(0)) }, false},
 		{"invalid expect pattern", "spec.processes[0].readiness.expect", "regular expression", func(s *StatefulSet) { main(s).Readiness.Expect = "[" }, false},
 		{"notify probe with too high a failure threshold", "spec.processes[0].liveness.failureThreshold", "at most 100", func(s *StatefulSet) {
 			main(s).Startup = &Probe{Notify: true, FailureThreshold: 101} // a startup probe has no such limit
@@ -116,10 +114,10 @@ func TestValidate(t *testing.T) {
 		}, true},
 		{"gRPC probe with an unknown port", "spec.processes[0].readiness.grpc.port", `Did you mean "http"?`, func(s *StatefulSet) { main(s).Readiness = &Probe{GRPC: &GRPCCall{Port: "htp"}} }, false},
 		{"readiness probe with a stop timeout", "spec.processes[0].readiness.stopTimeout", "only for startup and liveness", func(s *StatefulSet) {
-			main(s).Readiness.StopTimeout = ptr(Duration(time.Second))
+			main(s).Readiness.StopTimeout = new(Duration(time.Second))
 		}, false},
 		{"liveness stop timeout of zero", "spec.processes[0].liveness.stopTimeout", "greater than zero", func(s *StatefulSet) {
-			main(s).Liveness = &Probe{TCP: &TCPDial{Port: "80"}, StopTimeout: ptr(Duration(0))}
+			main(s).Liveness = &Probe{TCP: &TCPDial{Port: "80"}, StopTimeout: new(Duration(0))}
 		}, false},
 		{"role probe with TCP", "spec.processes[0].role.tcp", "needs a response", func(s *StatefulSet) { main(s).Role = &Probe{TCP: &TCPDial{Port: "80"}} }, false},
 		{"role probe without a method", "spec.processes[0].role", "either exec or http", func(s *StatefulSet) { main(s).Role = &Probe{} }, false},
@@ -164,7 +162,7 @@ func TestValidate(t *testing.T) {
 			main(s).Limits = &Limits{Rlimits: map[string]IntOrString{"nofile": "infinity"}}
 		}, false},
 		{"maximum backoff below the first", "spec.processes[0].restart.backoff.max", "at least backoff.first", func(s *StatefulSet) {
-			main(s).Restart.Backoff = Backoff{First: ptr(Duration(time.Minute)), Max: ptr(Duration(time.Second))}
+			main(s).Restart.Backoff = Backoff{First: new(Duration(time.Minute)), Max: new(Duration(time.Second))}
 		}, false},
 		{"relative file path", "spec.processes[0].files[0].path", "absolute", func(s *StatefulSet) { main(s).Files = []File{{Path: "a"}} }, false},
 	} {

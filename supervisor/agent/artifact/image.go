@@ -80,7 +80,7 @@ func (f *Fetcher) pull(ctx context.Context, j *job) (received int64, err error) 
 	}
 	p.Holders, p.Others = f.peers(j.need)
 	var loginErr error
-	for _, secret := range strings.Fields(j.image.secrets) {
+	for secret := range strings.FieldsSeq(j.image.secrets) {
 		text, err := o.Login(ctx, j.namespace, secret)
 		if err != nil {
 			loginErr = fmt.Errorf("cannot fetch secret %s: %w", secret, err)

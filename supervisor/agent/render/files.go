@@ -191,7 +191,7 @@ func (f File) setOwnerAndMode(file *os.File) error {
 // makeDirsIn creates the missing directories of dir, owned by uid and gid.
 func makeDirsIn(root *os.Root, dir string, uid, gid int) error {
 	at := ""
-	for _, part := range strings.Split(filepath.ToSlash(dir), "/") {
+	for part := range strings.SplitSeq(filepath.ToSlash(dir), "/") {
 		at = filepath.Join(at, part)
 		err := root.Mkdir(at, 0o755)
 		if errors.Is(err, fs.ErrExist) {
@@ -241,7 +241,7 @@ func MakeSubPath(base, rel string, uid, gid int) error {
 // because the mount would follow it out of the volume.
 func subPathIn(root *os.Root, rel string, uid, gid int) error {
 	at := ""
-	for _, part := range strings.Split(filepath.ToSlash(rel), "/") {
+	for part := range strings.SplitSeq(filepath.ToSlash(rel), "/") {
 		at = filepath.Join(at, part)
 		st, err := root.Lstat(at)
 		switch {

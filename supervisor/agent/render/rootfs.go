@@ -40,8 +40,7 @@ func (RootFS) lookupUser(name string) (Account, error) {
 	number, numErr := strconv.ParseUint(name, 10, 32)
 	if err != nil && numErr == nil {
 		u, err = user.LookupId(name)
-		var unknown user.UnknownUserIdError
-		if errors.As(err, &unknown) {
+		if _, ok := errors.AsType[user.UnknownUserIdError](err); ok {
 			// A numeric ID needs no passwd entry. Its group has the same ID, and never defaults to root.
 			id := uint32(number)
 			return Account{UID: id, GID: id, Name: name, Home: "/"}, nil

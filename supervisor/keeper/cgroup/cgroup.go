@@ -146,7 +146,7 @@ func Procs(dir string) ([]proc.Stat, error) {
 		return nil, err
 	}
 	var found []proc.Stat
-	for _, f := range strings.Fields(string(b)) {
+	for f := range strings.FieldsSeq(string(b)) {
 		pid, err := strconv.Atoi(f)
 		if err != nil {
 			return nil, err

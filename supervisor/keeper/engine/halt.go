@@ -254,12 +254,12 @@ func stopNext(left []keeper.Status) []keeper.Status {
 
 // splitOrdinal splits a name such as default/web-2. A name without an ordinal counts as a separate set.
 func splitOrdinal(member string) (set string, ordinal int) {
-	i := strings.LastIndexByte(member, '-')
-	n, err := strconv.Atoi(member[i+1:])
-	if i < 0 || err != nil {
+	set, digits, _ := strings.CutLast(member, "-")
+	ordinal, err := strconv.Atoi(digits)
+	if err != nil {
 		return member, 0
 	}
-	return member[:i], n
+	return set, ordinal
 }
 
 func nameList(left []keeper.Status) string {

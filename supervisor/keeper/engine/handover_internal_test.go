@@ -95,7 +95,7 @@ func TestEveryFieldIsHandedOver(t *testing.T) {
 			if strings.HasPrefix(how, "-") {
 				continue
 			}
-			for _, to := range strings.Fields(how) {
+			for to := range strings.FieldsSeq(how) {
 				if _, ok := handed[typ].FieldByName(to); !ok {
 					t.Errorf("%s.%s is handed over as %s.%s, which does not exist", typ, f.Name, handed[typ], to)
 				}

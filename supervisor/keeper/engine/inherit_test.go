@@ -94,7 +94,7 @@ func TestOOMScoreIsLentToOneChild(t *testing.T) {
 			run := keeper.Run{Member: fmt.Sprint("m", i), Process: "main", Exec: r.shell("", "cat /proc/self/oom_score_adj").Exec}
 			want := "0\n"
 			if i%3 != 0 {
-				run.OOMScore, want = ptr(i), fmt.Sprintf("%d\n", i)
+				run.OOMScore, want = new(i), fmt.Sprintf("%d\n", i)
 			}
 			res, err := r.Run(t.Context(), run)
 			if err == nil && string(res.Output) != want {

@@ -157,7 +157,7 @@ func TestMovedOutOfItsCgroup(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, pid := range strings.Fields(string(b)) {
+	for pid := range strings.FieldsSeq(string(b)) {
 		if err := os.WriteFile(filepath.Join(elsewhere, "cgroup.procs"), []byte(pid), 0o644); err != nil {
 			t.Fatal(err)
 		}

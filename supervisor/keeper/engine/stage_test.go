@@ -15,8 +15,6 @@ import (
 	"supd/supervisor/test/buildtest"
 )
 
-func ptr[T any](v T) *T { return &v }
-
 // run runs a script as a Run of a member that need not exist, and returns its output.
 func (r *fixture) run(script string, change func(*keeper.Exec)) string {
 	r.t.Helper()
@@ -105,7 +103,7 @@ func TestWhatAProgramIsGiven(t *testing.T) {
 		r := newFixture(t, "")
 		got := r.run("ulimit -n; ulimit -c; nice; cat /proc/self/oom_score_adj", func(e *keeper.Exec) {
 			e.Rlimits = map[string]uint64{"nofile": 321, "core": 0}
-			e.Nice, e.OOMScore = ptr(5), ptr(77)
+			e.Nice, e.OOMScore = new(5), new(77)
 		})
 		if want := "321\n0\n5\n77\n"; got != want {
 			t.Errorf("got %q, want %q", got, want)

@@ -215,7 +215,7 @@ func childrenIn(files []string, skip func(pid int) bool) (all []Stat, err error)
 		if err != nil { // the thread has exited
 			continue
 		}
-		for _, word := range strings.Fields(string(b)) {
+		for word := range strings.FieldsSeq(string(b)) {
 			pid, err := strconv.Atoi(word)
 			if err != nil {
 				return nil, err

@@ -39,8 +39,7 @@ func (h *labHost) run(_ testing.TB, within time.Duration, script string) (string
 	stop := context.AfterFunc(ctx, func() { _ = c.Process.Kill() }) // Output returns when the process exits
 	defer stop()
 	out, err := c.Output()
-	var exit *exec.ExitError
-	if errors.As(err, &exit) {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		err = errors.Join(err, errors.New(string(exit.Stderr)))
 	}
 	return string(out), err

@@ -136,8 +136,7 @@ func baseImage(t *testing.T, g guest) string {
 		echo "$d"`
 	out, err := exec.CommandContext(t.Context(), "/bin/sh", append([]string{"-c", build, dir, g.suite, g.architecture}, g.packages...)...).Output()
 	if err != nil {
-		var exit *exec.ExitError
-		if errors.As(err, &exit) {
+		if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 			err = fmt.Errorf("%w: %s", err, exit.Stderr)
 		}
 		t.Fatalf("cannot build the base image: %v", err)

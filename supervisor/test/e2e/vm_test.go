@@ -144,7 +144,7 @@ func checkUnits(t *testing.T, m *machine) {
 
 func startMembers(t *testing.T, m *machine) {
 	m.until(`supctl apply -f /vm/web.hcl --wait --timeout 300s`)
-	for _, pid := range strings.Fields(m.do(webPIDs)) {
+	for pid := range strings.FieldsSeq(m.do(webPIDs)) {
 		if at := m.do(`sed -n 's/^0:://p' /proc/` + pid + `/cgroup`); !strings.HasPrefix("/sys/fs/cgroup"+at, delegated+"/") {
 			t.Errorf("process %s is in the cgroup %s, want one below %s", pid, at, delegated)
 		}
@@ -195,7 +195,7 @@ func killDaemons(t *testing.T, m *machine) {
 func stopDaemons(t *testing.T, m *machine) {
 	pids := m.do(webPIDs)
 	m.do(`systemctl stop supd supd-keeper`)
-	for _, pid := range strings.Fields(pids) {
+	for pid := range strings.FieldsSeq(pids) {
 		if _, err := m.try(`kill -0 ` + pid); err != nil {
 			t.Errorf("systemctl stop supd supd-keeper has stopped process %s", pid)
 		}

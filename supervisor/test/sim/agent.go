@@ -244,9 +244,7 @@ func (a *agent) answered(r *state.Report, say map[string]any, res state.Result) 
 		a.registered, a.acked = false, map[string]any{} // another run has registered under the node's name
 		return
 	}
-	for k, v := range say {
-		a.acked[k] = v
-	}
+	maps.Copy(a.acked, say)
 }
 
 // forgotten is called when the host learns that the cluster has forgotten it.

@@ -525,8 +525,7 @@ func (d *database) tell() {
 }
 
 func errorOutput(err error) string {
-	var exit *exec.ExitError
-	if errors.As(err, &exit) {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		return string(exit.Stderr)
 	}
 	return ""

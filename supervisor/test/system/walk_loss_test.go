@@ -117,7 +117,7 @@ func (w *walk) replace(n, at int) error {
 	if err := w.users.supctl(at, "node", "forget", name, "--confirm", name); err != nil {
 		return err
 	}
-	for i := 0; i < 3; i++ {
+	for range 3 {
 		w.users.abandon(at, n)
 	}
 	err := w.world.empty(n)

@@ -71,8 +71,8 @@ func parseSessions(rows []row, admitted []string) (s sessions) {
 		switch state := session["state"]; {
 		case session["command"] == dumpCommand:
 			d := dump{id: session["id"], host: session["host"], isAdmitted: slices.Contains(admitted, session["user"])}
-			if colon := strings.LastIndex(d.host, ":"); colon >= 0 {
-				d.host, d.port = d.host[:colon], number(d.host[colon+1:])
+			if host, port, hasPort := strings.CutLast(d.host, ":"); hasPort {
+				d.host, d.port = host, number(port)
 			}
 			s.dumps = append(s.dumps, d)
 		case strings.HasPrefix(state, awaitsReplica):

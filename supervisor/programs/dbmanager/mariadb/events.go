@@ -131,9 +131,9 @@ func identifier(name string) string { return "`" + strings.ReplaceAll(name, "`",
 
 // account quotes USER@HOST. A role has no host.
 func account(definer string) string {
-	at := strings.LastIndexByte(definer, '@')
-	if at < 0 || at == len(definer)-1 {
-		return identifier(strings.TrimSuffix(definer, "@"))
+	user, host, _ := strings.CutLast(definer, "@")
+	if host == "" {
+		return identifier(user)
 	}
-	return identifier(definer[:at]) + "@" + identifier(definer[at+1:])
+	return identifier(user) + "@" + identifier(host)
 }
