@@ -169,15 +169,24 @@ func (m *copiedMember) cutRsync(pass string) {
 
 // expectRefusalUnlessComplete compares the copy's data with the original's, and then starts the member on the copy.
 func (m *copiedMember) expectRefusalUnlessComplete() {
-	_, diffErr := m.run(`diff -r "$1/data" "$2/data"`)
+	differences, diffErr := m.run(`diff -rq "$1/data" "$2/data"`, "LC_ALL=C")
 	if diffErr == nil {
 		return // rsync has copied all of the data, so the copy may start
 	}
 
-	// A copy that ends before the first of supd's own files is not even recognized as the volume.
+	// A pass without --delete can be cut after its last file. The copy then lacks nothing, but keeps the files that were deleted.
 	err := m.startOnCopy()
+	hasOnlyLeftovers := strings.Count(differences, "Only in "+m.copied) == strings.Count(differences, "\n")
+	if err == nil && hasOnlyLeftovers {
+		if ensure(m.T, m.pool, m.claim).WhyMixed == "" {
+			m.Errorf("a copy with deleted files starts without a warning:\n%s", differences)
+		}
+		return
+	}
+
+	// A copy that ends before the first of supd's own files is not even recognized as the volume.
 	if !errors.Is(err, volumes.ErrOutdated) && !errors.Is(err, volumes.ErrForeign) {
-		m.Errorf("an incomplete copy got %v, want a refusal", err)
+		m.Errorf("an incomplete copy got %v, want a refusal:\n%s", err, differences)
 	}
 }
 
