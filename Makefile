@@ -1,7 +1,7 @@
 # Everything a developer types. `make help` lists it.
 
 LINT    := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.16.0
-NFPM    ?= go run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.2
+NFPM    ?= go run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.1
 FUZZ    ?= 10000x
 SEEDS   ?= 5000
 CUTS    ?= 5000
