@@ -3,8 +3,8 @@
 # The function benchmark lists the names. The default is peers. SUPD_BENCH_ROUNDS overrides the number of rounds.
 #
 # It requires root, an idle host, and the Debian packages etcd-server, runit, s6, postgresql, prometheus and debootstrap.
-# Missing peers are skipped. In addition, restore requires pgbackrest, replay also SeaweedFS, clients requires npm, redis-failover
-# requires 16 GiB of memory, and images requires docker-registry, skopeo, umoci, runc and busybox-static.
+# Missing peers are skipped. In addition, restore requires pgbackrest, replay also SeaweedFS, clients requires Node.js 26,
+# redis-failover requires 16 GiB of memory, and images requires docker-registry, skopeo, umoci, runc and busybox-static.
 set -eu
 cd "$(dirname "$0")/../../.."
 page=configs/docs/reference/benchmarks.md

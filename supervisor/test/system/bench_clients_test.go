@@ -23,20 +23,23 @@ import (
 func BenchmarkClients(b *testing.B) {
 	useDatabaseImage(b)
 	lab := newDatabaseLab(b, "clients in a failover")
-	installNodeDrivers(b, lab.Layer()+"/root/hosts/shared")
-	(&failoverBench{b: b, lab: lab}).bootWithOutsideHost("dnsmasq-base", "node-pg", "nodejs", "pgbouncer")
+	installNode(b, lab.Layer()+"/root/hosts/shared")
+	(&failoverBench{b: b, lab: lab}).bootWithOutsideHost("dnsmasq-base", "libatomic1", "pgbouncer")
 
 	b.Run("supd", func(b *testing.B) { (&failoverBench{b: b, lab: lab}).measureSupdClients() })
 	b.Run("Patroni", func(b *testing.B) { (&failoverBench{b: b, lab: lab}).measurePatroniClients() })
 }
 
-// installNodeDrivers installs the drivers that Debian does not package.
-func installNodeDrivers(b *testing.B, dir string) {
+// installNode copies this machine's Node.js, because Debian's is too old for the drivers, and installs those beside it.
+func installNode(b *testing.B, dir string) {
 	b.Helper()
-	if _, err := exec.LookPath("npm"); err != nil {
-		b.Skipf("NOT measured: %v (apt-get install npm)", err)
+	if err := exec.Command("node", "-e", "process.exit(parseInt(process.versions.node) >= 26 ? 0 : 1)").Run(); err != nil {
+		b.Skipf("NOT measured: Node.js 26 from nodejs.org is required: %v", err)
 	}
-	install := exec.Command("npm", "install", "--prefix", dir, "--ignore-scripts", "--no-audit", "--no-fund", "ioredis@6.2.0", "mysql2@3.27.0")
+
+	const script = `cp "$(node -p process.execPath)" "$1/node"
+npm install --prefix "$1" --ignore-scripts --no-audit --no-fund ioredis@6.2.0 mysql2@3.27.0 pg@8.23.1`
+	install := exec.Command("sh", "-ec", script, "sh", dir)
 	if out, err := install.CombinedOutput(); err != nil {
 		b.Fatalf("%s: %v: %s", install, err, out)
 	}

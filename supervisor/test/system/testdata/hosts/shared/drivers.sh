@@ -34,5 +34,5 @@ PgBouncer)
   pgbouncer -u nobody "$dir/pgbouncer.ini" &
   sessions sending "host=$dir port=6432"
   ;;
-*) exec node "$(dirname "$0")/drivers.js" "$driver" "$host" "$port" "$@" ;;
+*) exec "$(dirname "$0")/node" "$(dirname "$0")/drivers.js" "$driver" "$host" "$port" "$@" ;;
 esac
