@@ -208,9 +208,8 @@ func asidePath(path string) string {
 // On a host to which the member has moved, the package has put its own data there, which the mount would otherwise hide.
 // The path itself stays, because a running member has its volume mounted there.
 func (d *Dir) SetFilesAside(path string) (string, error) {
-	entries, err := os.ReadDir(path)
-	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return e.Name() == noteName })
-	if err != nil || len(entries) == 0 || isSameFile(d.Data, path) {
+	entries, err := d.foreignEntries(path)
+	if err != nil || len(entries) == 0 {
 		return "", err
 	}
 
@@ -222,6 +221,15 @@ func (d *Dir) SetFilesAside(path string) (string, error) {
 		err = errors.Join(err, rename(filepath.Join(path, entry.Name()), filepath.Join(aside, entry.Name())))
 	}
 	return aside, err
+}
+
+// foreignEntries lists what an old path contains instead of the volume, apart from supd's note.
+func (d *Dir) foreignEntries(path string) ([]fs.DirEntry, error) {
+	if isSameFile(d.Data, path) {
+		return nil, nil
+	}
+	entries, err := os.ReadDir(path)
+	return slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return e.Name() == noteName }), err
 }
 
 // rename syncs both directories, so that a power failure cannot undo a rename that the record already relies on.

@@ -85,10 +85,21 @@ func TestRecreatedPathIsReportedUnlessAMemberMountsIt(t *testing.T) {
 
 // A restore into the bare path may pause for any time, as between two commands. Its remaining files would overwrite the volume.
 func TestAReturningVolumeDoesNotCoverARestore(t *testing.T) {
-	d := &Dir{State: Adopted, Source: t.TempDir(), Data: t.TempDir()}
-	if err := os.WriteFile(d.Source+"/restored", nil, 0o600); err != nil {
-		t.Fatal(err)
+	for name, begin := range map[string]func(path string) error{
+		"the restore has written a file":      func(path string) error { return os.WriteFile(path, nil, 0o600) },
+		"the restore has created a directory": func(path string) error { return os.Mkdir(path, 0o700) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := &Dir{State: Adopted, Source: t.TempDir(), Data: t.TempDir()}
+			if err := begin(d.Source + "/restored"); err != nil {
+				t.Fatal(err)
+			}
+			checkRestoreIsReported(t, d)
+		})
 	}
+}
+
+func checkRestoreIsReported(t *testing.T, d *Dir) {
 	r := &Record{Phase: Imported, Dirs: []*Dir{d}}
 	endOfPause := time.Now().Add(time.Hour)
 

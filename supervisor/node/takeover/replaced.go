@@ -88,12 +88,12 @@ func (r *Record) checkStillMounted(mounts []mountinfo.Mount) error {
 	return nil
 }
 
-// checkNotFilled fails if an old path has received files while its volume was away. They may be the first part of a restore, and a mount
-// would send the rest into the volume. Only the operator knows when a restore has ended, because it can pause for any time.
+// checkNotFilled fails if an old path has received anything while its volume was away. Even an empty directory may be the first part of a
+// restore, and a mount would send the rest into the volume. Only the operator knows when a restore has ended, because it can pause for any time.
 func (r *Record) checkNotFilled() error {
 	for _, d := range xslices.Filter(r.Dirs, r.wasAway) {
 		for _, path := range d.oldPaths() {
-			if !isSameFile(d.Data, path) && hasNewFiles(path) {
+			if entries, _ := d.foreignEntries(path); len(entries) > 0 { // ShowPaths reports a path that cannot be read
 				return fmt.Errorf("%s has files that are not in the volume, so a backup of it would miss the data of %s. "+
 					"A restore into it has no effect. To keep those files as %[1]s.supd-TIME and mount the volume, "+
 					"stop any program that writes them, and run: systemctl start %[3]s", path, r.Service(), spec.ShellWord(r.mounter()))
