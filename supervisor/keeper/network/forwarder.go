@@ -29,7 +29,7 @@ type ForwarderState struct {
 
 // ForwarderOwner is the keeper of a Forwarder.
 type ForwarderOwner interface {
-	// Save stores the state for the next keeper.
+	// Save stores the state for the next keeper. It is called in another goroutine, and may block.
 	Save(ForwarderState) error
 	// Report receives all faults whenever they change. It must not block.
 	Report([]Fault)
@@ -40,6 +40,7 @@ type ForwarderOwner interface {
 type Forwarder struct {
 	log     *slog.Logger
 	owner   ForwarderOwner
+	saver   *stateSaver
 	members *Host
 	name    string // of its tables
 	grace   time.Duration
@@ -60,7 +61,7 @@ func NewForwarder(id string, owner ForwarderOwner, members *Host, log *slog.Logg
 	tag := hex.EncodeToString(sum[:4])
 	return &Forwarder{
 		log: log, owner: owner, members: members, name: "supd-services-" + tag, grace: faultGrace,
-		wake: make(chan struct{}, 1), retired: map[string]uint64{},
+		wake: make(chan struct{}, 1), retired: map[string]uint64{}, saver: &stateSaver{owner: owner},
 		forwarderWork: forwarderWork{addresses: floating{keeper: hostaddr.Keeper(binary.BigEndian.Uint32(sum[:]))}, ages: faultAges{}},
 	}
 }
@@ -69,7 +70,7 @@ func NewForwarder(id string, owner ForwarderOwner, members *Host, log *slog.Logg
 func (f *Forwarder) Restore(state ForwarderState) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.state, f.saved = state, state
+	f.state, f.saver.saved = state, state
 	f.replace(state.Forwarding)
 	wake.Up(f.wake)
 }

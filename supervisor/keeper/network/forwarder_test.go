@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -339,6 +340,38 @@ func TestRetiredEpochGetsNoConnections(t *testing.T) {
 	second.Epoch++
 	h.forward(h.request(true, second))
 	n.open(n.client, h.nodePort(), "h1 10.9.0.9")
+}
+
+func TestRulesChangeWhileTheKeepersDiskHangs(t *testing.T) {
+	t.Parallel()
+	n := newLAN(t)
+	h := n.forwardingHost(1)
+	primary := h.ownServer()
+	h.forward(h.request(true, primary))
+	s := n.open(n.client, h.nodePort(), "h1 10.9.0.9")
+
+	h.savedMu.Lock()
+	resumeDisk := sync.OnceFunc(h.savedMu.Unlock)
+	defer resumeDisk()
+	h.set(h.request(true))
+	n.expectRefusal(n.client, h.nodePort())
+	n.expectReset(s)
+
+	// The overdue write has an older state than this one.
+	primary.Epoch++
+	latest := h.request(true, primary)
+	h.set(latest)
+	n.open(n.client, h.nodePort(), "h1 10.9.0.9")
+
+	resumeDisk()
+	waittest.Until(t, "the latest state is saved", func() error {
+		h.savedMu.Lock()
+		defer h.savedMu.Unlock()
+		if !reflect.DeepEqual(h.saved.Forwarding, latest.Forwarding) {
+			return fmt.Errorf("got %+v, want %+v", h.saved.Forwarding, latest.Forwarding)
+		}
+		return nil
+	})
 }
 
 func TestConnectionsSurviveChangesAndANewKeeper(t *testing.T) {

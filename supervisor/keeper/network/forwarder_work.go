@@ -15,7 +15,7 @@ import (
 
 // forwarderWork is what a Forwarder knows about the host, and what it has yet to do there.
 type forwarderWork struct {
-	state, saved ForwarderState
+	state ForwarderState
 	// active means that state is known, from a request or from an earlier keeper. clean means that it needs no rules, and
 	// nothing of earlier ones is left.
 	active, clean bool
@@ -134,7 +134,7 @@ func (f *Forwarder) install() (failures []error) {
 	note(f.dropUnusedRoutes(addresses))
 	disabled, err := f.chooseGuarded()
 	note(err)
-	note(f.save())
+	note(because("a restarted keeper will not maintain the services and network.allow until supd has contacted it", f.saver.save(f.state)))
 
 	f.updateWaits(time.Now())
 	f.rulesErr = f.rules.restore(serviceRules{want, addresses, f.closing, f.state.Guarded, f.host, f.waiting}.table(f.name))
@@ -288,18 +288,6 @@ func (f *Forwarder) disableForwarding() error {
 		}
 	}
 	f.state.Guarded = nil
-	return nil
-}
-
-func (f *Forwarder) save() error {
-	unused := !f.state.Forwarding.NeedsRules() && !f.saved.Forwarding.NeedsRules() && len(f.saved.Guarded) == 0
-	if unused || reflect.DeepEqual(f.state, f.saved) {
-		return nil
-	}
-	if err := f.owner.Save(f.state); err != nil {
-		return because("a restarted keeper will not maintain the services and network.allow until supd has contacted it", err)
-	}
-	f.saved = f.state
 	return nil
 }
 
