@@ -205,6 +205,18 @@ func (v *View) RouteOf(s *Service) Route {
 	return route
 }
 
+// WithdrawnFrom returns the keys of the services that select a member on a node, but keep no connection to any member there.
+// That is so for the service of a primary that has been replaced.
+func (v *View) WithdrawnFrom(node string) (keys []string) {
+	isOnNode := func(m *Member) bool { return m.Node == node }
+	for s := range v.OpenServices("") {
+		if v.hasSelectedMember(node, v.ForwardedTo(s)) && !slices.ContainsFunc(v.RouteOf(s).Kept, isOnNode) {
+			keys = append(keys, s.Meta.Key())
+		}
+	}
+	return keys
+}
+
 // routeToPrimary returns the route of a service that leads to the primary of a set with failover. Only the primary keeps its
 // connections, so that no client continues with a former primary.
 //

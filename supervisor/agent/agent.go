@@ -244,7 +244,7 @@ func New(o Options) (*Agent, error) {
 	})
 	a.services = forward.New(forward.Options{
 		Node: o.Node, Views: o.Views, Keeper: o.Forwarder, Fresh: a.lease.Fresh, Dial: o.DialConnections, Logger: o.Logger,
-		Privileged: o.Privileged,
+		Withdrawals: a.lease.Withdrawals(), Privileged: o.Privileged,
 	})
 	a.storage = storage.NewNode(storage.Options{
 		Node: o.Node, DataDir: o.DataDir, Pools: o.Pools, Views: o.Views, Lease: a.lease, Reporter: a.reporter, Keeper: o.Keeper, Logger: o.Logger,

@@ -36,7 +36,7 @@ func (c *Control) Heartbeat(ctx context.Context, h api.Heartbeat) (api.Heartbeat
 	}
 	c.opts.Store.HearClock(h.ID, h.Clock)
 	if c.rejectsDisk(t, h) {
-		return none, noLease(h.Node, "the disk that holds its data directory is not responding")
+		return none, c.noLease(h.Node, "the disk that holds its data directory is not responding")
 	}
 
 	// The heartbeat is recorded before the lease is granted, so the leader never counts from too early a time.
@@ -45,7 +45,7 @@ func (c *Control) Heartbeat(ctx context.Context, h api.Heartbeat) (api.Heartbeat
 	t.states.hear(h.Node, h.Digests, time.Now())
 	t.mu.Unlock()
 	if refusal != "" {
-		return none, noLease(h.Node, refusal)
+		return none, c.noLease(h.Node, refusal)
 	}
 	if n := c.opts.Store.View().Node(h.Node); n != nil && n.State != spec.NodeReady {
 		wake.Up(t.heard) // wake judge, which proposes that the node is ready
@@ -66,7 +66,7 @@ func (c *Control) Heartbeat(ctx context.Context, h api.Heartbeat) (api.Heartbeat
 
 	v := c.opts.Store.View()
 	if n := v.Node(h.Node); n == nil || n.State == spec.NodeLost {
-		return none, noLease(h.Node, "the node is marked Lost. It will get a lease as soon as it is marked Ready again")
+		return none, c.noLease(h.Node, "the node is marked Lost. It will get a lease as soon as it is marked Ready again")
 	}
 
 	t.mu.Lock()
@@ -121,8 +121,12 @@ func notLeading(why string) error {
 	return &spec.Error{Code: spec.CodeNoLeader, Reason: api.ReasonNoLeader, Message: why}
 }
 
-func noLease(node, why string) error {
-	return &spec.Error{Code: spec.CodeRefused, Reason: spec.ReasonNoLease, Message: "cannot grant a lease to node " + node + ": " + why}
+// noLease refuses a lease. The node may be unable to follow the log, so the details name the services that must not lead to its members.
+func (c *Control) noLease(node, why string) error {
+	return &spec.Error{
+		Code: spec.CodeRefused, Reason: spec.ReasonNoLease, Message: "cannot grant a lease to node " + node + ": " + why,
+		Details: c.opts.Store.View().WithdrawnFrom(node),
+	}
 }
 
 // Silent reports whether this leader has had no heartbeat from a node within the last second. On a follower, every node

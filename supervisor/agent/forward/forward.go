@@ -13,6 +13,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"reflect"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -30,15 +31,22 @@ type Keeper interface {
 	Forward(context.Context, network.ForwardRequest) error
 }
 
+// Withdrawals are the services that the leader has withdrawn from this node's members. See uplink.Withdrawals.
+type Withdrawals interface {
+	In(*state.View) []string
+	Changed() <-chan struct{}
+}
+
 // Options are all required.
 type Options struct {
 	Node   string
 	Views  uplink.Views
 	Keeper Keeper
 	// Fresh reports how far a View can be trusted.
-	Fresh  func(*state.View) reconcile.Fresh
-	Dial   Dial
-	Logger *slog.Logger
+	Fresh       func(*state.View) reconcile.Fresh
+	Withdrawals Withdrawals
+	Dial        Dial
+	Logger      *slog.Logger
 	// Privileged means that the node can have rules. Otherwise Run must not be called.
 	Privileged bool
 }
@@ -52,11 +60,12 @@ type Services struct {
 	asking    chan sendRequest
 
 	// Only Run uses the remaining fields.
-	standby *standby
-	planned *state.View
-	want    network.Forwarding
-	sent    *network.Forwarding // what the keeper has accepted last; nil if that is unknown
-	sentAt  time.Time
+	standby   *standby
+	planned   *state.View
+	withdrawn []string // the services that want does not lead to this node's members
+	want      network.Forwarding
+	sent      *network.Forwarding // what the keeper has accepted last; nil if that is unknown
+	sentAt    time.Time
 
 	hasPlanned bool
 	starts     starts
@@ -104,6 +113,7 @@ func (s *Services) Run(ctx context.Context) error {
 			return nil
 		case <-changed:
 		case <-due:
+		case <-s.opts.Withdrawals.Changed():
 		case <-s.standby.hasLost:
 		case request := <-s.asking:
 			s.accept(request)
@@ -147,11 +157,13 @@ func (s *Services) plan(ctx context.Context, v *state.View, fresh reconcile.Fres
 		s.hasPlanned, s.starts.earlier = true, v.Cluster.Epoch
 	}
 
+	withdrawn := s.opts.Withdrawals.In(v)
 	switch {
 	case fresh.Forgotten: // the restrictions stay, because the members may still be running
 		s.planned, s.want = nil, network.Forwarding{Restrictions: s.want.Restrictions}
-	case v != s.planned:
-		s.planned, s.want = v, Plan(v, s.opts.Node)
+	case v != s.planned || !slices.Equal(withdrawn, s.withdrawn):
+		s.planned, s.withdrawn, s.want = v, withdrawn, Plan(v, s.opts.Node)
+		dropOwnMembers(s.want, withdrawn)
 		s.want.Restrictions = planRestrictions(v, s.opts.Node, s.starts)
 		s.starts.prune(v, s.opts.Node)
 		s.drainDiverted()

@@ -24,12 +24,13 @@ var address = netip.MustParseAddr("192.0.2.254")
 
 // bench is Services on node b, with a fake keeper. The service's members are on a and b, and a holds its address.
 type bench struct {
-	t        *testing.T
-	view     *state.View
-	fresh    reconcile.Fresh
-	refusal  error
-	requests []network.ForwardRequest
-	updates  chan *io.PipeWriter // one for each stream that is opened
+	t           *testing.T
+	view        *state.View
+	fresh       reconcile.Fresh
+	refusal     error
+	withdrawals []string
+	requests    []network.ForwardRequest
+	updates     chan *io.PipeWriter // one for each stream that is opened
 	*Services
 }
 
@@ -49,7 +50,7 @@ func newBench(t *testing.T) *bench {
 	}})
 
 	b.Services = New(Options{
-		Node: "b", Privileged: true, Views: b, Keeper: b, Dial: b.dial, Logger: slog.New(slog.DiscardHandler),
+		Node: "b", Privileged: true, Views: b, Withdrawals: b, Keeper: b, Dial: b.dial, Logger: slog.New(slog.DiscardHandler),
 		Fresh: func(*state.View) reconcile.Fresh { return b.fresh },
 	})
 	t.Cleanup(b.standby.stop)
@@ -65,6 +66,7 @@ func (b *bench) do(c state.Command) {
 }
 
 func (b *bench) View() *state.View        { return b.view }
+func (b *bench) In(*state.View) []string  { return b.withdrawals }
 func (b *bench) Changed() <-chan struct{} { return nil }
 
 func (b *bench) Forward(_ context.Context, r network.ForwardRequest) error {
@@ -221,4 +223,26 @@ func TestOnlyTheHolderForwardsOnASharedHost(t *testing.T) {
 	if holder.Services[0].Passive || !other.Services[0].Passive || holder.Source.IsValid() {
 		t.Errorf("got %+v for the holder and %+v for the other node, want only the other to be passive", holder, other)
 	}
+}
+
+func TestWithdrawnServiceLeadsToNoMemberOfTheNode(t *testing.T) {
+	t.Parallel()
+	b := newBench(t)
+	b.addRestricted("192.0.2.129")
+	revision := b.view.Set("default", "db").Revision
+	b.do(&state.StartMember{Namespace: "default", Set: "db", Revision: revision, IfGeneration: b.view.Member("default", "db", 0).Generation})
+	b.do(&state.PutService{Namespace: "default", Name: "db", UID: "t", Spec: spec.ServiceSpec{
+		Address: spec.AddressAuto, Ports: []spec.Port{{Name: "sql", Port: 5432}},
+	}})
+
+	want := func(backends int, withdrawals ...string) {
+		t.Helper()
+		b.withdrawals = withdrawals
+		if got := b.request().Services[0]; got.Name != "default/db" || len(got.Ports[0].Backends) != backends {
+			t.Errorf("with the withdrawals %q: got %+v, want default/db with %d backends", withdrawals, got, backends)
+		}
+	}
+	want(1)
+	want(0, "default/db")
+	want(1, "default/web")
 }

@@ -111,6 +111,20 @@ func (p planner) backend(route state.Route, m *state.Member, port spec.Port) (ne
 	return b, ok && number != 0 && !unreachable
 }
 
+// dropOwnMembers removes this node's members from some services of a new plan. The keeper then resets their connections, and refuses
+// new ones unless the service has other targets.
+func dropOwnMembers(f network.Forwarding, services []string) {
+	isOwn := func(b network.Backend) bool { return b.Member != "" }
+	for _, s := range f.Services {
+		if !slices.Contains(services, s.Name) {
+			continue
+		}
+		for i, port := range s.Ports {
+			s.Ports[i].Backends = slices.DeleteFunc(port.Backends, isOwn)
+		}
+	}
+}
+
 func ipv4(text string) (netip.Addr, bool) {
 	ip, err := netip.ParseAddr(text)
 	return ip, err == nil && ip.Is4()

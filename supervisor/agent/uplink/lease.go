@@ -28,9 +28,10 @@ type Lease struct {
 	opts Options
 	log  *slog.Logger
 
-	renewal *renewal
-	contact *KeeperContact
-	boot    string // the host's boot id, "" if that can't be read
+	renewal     *renewal
+	withdrawals *Withdrawals
+	contact     *KeeperContact
+	boot        string // the host's boot id, "" if that can't be read
 
 	marking sync.Mutex // held while the directories of a forgotten node are marked
 	// registering is held during a call to Leader.Register. If a call overtook one with an earlier Node.Life, the leader
@@ -70,8 +71,14 @@ type Lease struct {
 
 // NewLease returns a Lease that has not been granted yet.
 func NewLease(o Options, contact *KeeperContact) *Lease {
-	return &Lease{opts: o, log: o.Logger, contact: contact, renewal: newRenewal(o, contact), run: newRun(o), wake: make(chan struct{}, 1), boot: BootID()}
+	return &Lease{
+		opts: o, log: o.Logger, contact: contact, run: newRun(o), wake: make(chan struct{}, 1), boot: BootID(),
+		renewal: newRenewal(o, contact), withdrawals: &Withdrawals{changed: make(chan struct{}, 1)},
+	}
 }
+
+// Withdrawals returns what the leader's refusals have said about the services.
+func (l *Lease) Withdrawals() *Withdrawals { return l.withdrawals }
 
 // newRun returns a random name for a run.
 func newRun(o Options) string {
@@ -280,6 +287,7 @@ func (l *Lease) renew(ctx context.Context, self state.Node) error {
 	l.index = ans.Index
 	l.mu.Unlock()
 
+	l.withdrawals.noteLease(ans.Index)
 	l.renewal.put(sent+ans.Lease, ans.Lease)
 	l.opts.Wake() // the loop may be able to start members now
 	return nil
@@ -295,11 +303,15 @@ func (l *Lease) heartbeat(self state.Node) api.Heartbeat {
 	return h
 }
 
-// heartbeatFailed acts on the leader's refusal: the node is forgotten, or must register its run again.
+// heartbeatFailed acts on the leader's refusal: the node is forgotten, must withdraw services, or must register its run again.
 func (l *Lease) heartbeatFailed(err error, run string) {
 	refused, ok := errors.AsType[*spec.Error](err)
 	if ok && refused.Reason == state.NodeForgotten {
 		l.forget(refused.Message) //nolint:errcheck // the caller reports err
+		return
+	}
+	if ok && refused.Reason == spec.ReasonNoLease {
+		l.withdrawals.noteRefusal(refused.Details)
 		return
 	}
 	if !ok || (refused.Code != spec.CodeConflict && refused.Code != spec.CodeNotFound) {

@@ -117,6 +117,28 @@ func TestServiceRefusesBeforeAFailoverAndThenFollowsIt(t *testing.T) {
 	w.untilAllLeadTo(t, w.hostOf(w.record().Last))
 }
 
+// A node that cannot follow the log learns of the failover only through this list.
+func TestServiceIsWithdrawnFromAllNodesButThePrimarys(t *testing.T) {
+	t.Parallel()
+	w := formed(t, setup{members: 3})
+	check := func(situation string) {
+		t.Helper()
+		for ordinal := range 3 {
+			got := slices.Contains(w.view().WithdrawnFrom(w.hostOf(ordinal).name), w.view().Service(ns, primaryService).Meta.Key())
+			if want := ordinal != w.record().Last; got != want {
+				t.Errorf("%s: the service is withdrawn from the node of member %d: got %t, want %t", situation, ordinal, got, want)
+			}
+		}
+	}
+
+	check("the set is healthy")
+	w.powerOff(w.hostOf(0))
+	w.until(t, "the service refuses connections", func() bool { return w.refusal() != "" })
+	check("the primary is silent")
+	w.untilWrites(t)
+	check("the primary has been replaced")
+}
+
 func TestClientsWaitOnlyInAPlannedChangeOfPostgres(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {

@@ -372,6 +372,24 @@ func (l *serviceLab) freezePrimary() {
 	l.until(host, "! "+hasAddress)
 }
 
+// hangPrimaryDisk freezes the disk that has both the primary's volume and supd's state, so that the node cannot follow the log.
+// A load balancer's TCP check would keep choosing that host for as long as its node port accepted connections.
+func (l *serviceLab) hangPrimaryDisk() {
+	host := hostNumber(l.target(primaryService).Node)
+	entrances := []servicePath{l.nodePortPath(primaryService, outsideHost, host), l.nodePortPath(primaryService, host, host)}
+	clients := l.startWaiting(entrances)
+	promotion := l.watchPromotion(host)
+	l.doInLab("hang", strconv.Itoa(host), "state")
+	defer l.doInLab("resume", strconv.Itoa(host))
+
+	l.awaitTime("a replica is promoted", promotion)
+	l.awaitRelease(clients)
+	for _, p := range entrances {
+		l.expectRefusal(p)
+	}
+	l.awaitCommits(l.paths(primaryService, host))
+}
+
 // loseReplica cuts off the node that holds the replicas' address. That may be the primary's node, because a holder keeps the address.
 func (l *serviceLab) loseReplica() {
 	host := hostNumber(l.service(replicaService).Node)

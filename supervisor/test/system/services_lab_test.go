@@ -41,6 +41,8 @@ type serviceLab struct {
 type serviceSetup struct {
 	variant, mode string
 	long          bool
+	// hasStateDisks gives each host of the set a disk for supd and its volumes, which a test can freeze.
+	hasStateDisks bool
 }
 
 func newServiceLab(t *testing.T, setup serviceSetup) *serviceLab {
@@ -53,6 +55,11 @@ func newServiceLab(t *testing.T, setup serviceSetup) *serviceLab {
 		t.Fatal(err)
 	}
 
+	if setup.hasStateDisks {
+		for _, host := range nodesExcept(consoleHost) {
+			l.doInLab("disk", strconv.Itoa(host), "state", stateDir, "4G")
+		}
+	}
 	l.doInLab("up")
 	l.until(1, "[ $(supctl get nodes | grep -w Ready | grep -cw voter) = 3 ]")
 	l.doInLab("new", strconv.Itoa(consoleHost))

@@ -54,12 +54,14 @@ var serviceParts = []struct {
 	{name: "the clients of a dead primary are released", run: (*serviceLab).losePrimary, longOnly: true},
 	{name: "the clients of a rebooted holder are released", run: (*serviceLab).rebootPrimary, longOnly: true},
 	{name: "a frozen holder releases its clients and its address", run: (*serviceLab).freezePrimary},
+	{name: "a host whose disk hangs stops forwarding to its former primary", run: (*serviceLab).hangPrimaryDisk},
 	{name: "the replicas' address leaves a dead holder", run: (*serviceLab).loseReplica, longOnly: true},
 	{name: "the services follow the set through its life", run: (*serviceLab).followLife, longOnly: true},
 	{name: "deleted services leave nothing behind", run: (*serviceLab).deleteServices},
 }
 
 func checkServices(t *testing.T, setup serviceSetup) {
+	setup.hasStateDisks = true
 	l := newServiceLab(t, setup)
 	for _, part := range serviceParts {
 		if part.longOnly && !setup.long {
