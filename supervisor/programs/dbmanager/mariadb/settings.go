@@ -88,7 +88,8 @@ func (c *configurable) Try(ctx context.Context, values settings.Values, names []
 	// An abbreviation could stand for a setting that supd manages, and a later version could find it ambiguous.
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		if !help.options[name] {
-			return nil, fmt.Errorf("MariaDB has no option named %s. Write the full name, without a prefix such as loose or skip", name)
+			return nil, fmt.Errorf("MariaDB has no option named %s. Remove the setting if this version has retired it, "+
+				"or write its full name without a prefix such as loose or skip", name)
 		}
 	}
 

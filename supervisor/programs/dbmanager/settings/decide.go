@@ -84,6 +84,37 @@ func candidates(declared Values, earlier history, failures int) []Values {
 	return slices.Concat(distinct[first:], distinct[:first])
 }
 
+// firstAccepted returns the values for a start. If the server refuses the last values that worked, the server itself has changed, as
+// when an upgrade retires an option. It then gets the rest of those values, or one outdated name would cost it all of its settings.
+func firstAccepted(candidates []Values, earlier history, accepts func(Values) bool) Values {
+	for _, values := range candidates {
+		if len(values) == 0 || accepts(values) {
+			return values
+		}
+		if !maps.Equal(values, earlier.Loaded) {
+			continue
+		}
+		if part := acceptedPart(values, accepts); len(part) > 0 {
+			return part
+		}
+	}
+	return nil
+}
+
+// acceptedPart adds one value at a time. It tries the refused ones again while the part grows, because a setting can depend on another.
+func acceptedPart(values Values, accepts func(Values) bool) Values {
+	part := Values{}
+	for hasGrown := true; hasGrown; {
+		hasGrown = false
+		for _, name := range slices.Sorted(maps.Keys(values)) {
+			if larger := part.with(values, name); len(larger) > len(part) && accepts(larger) {
+				part, hasGrown = larger, true
+			}
+		}
+	}
+	return part
+}
+
 // names returns the settings that a reload must examine: the declared ones, and those that it may have to withdraw.
 func (r record) names(declared Values) []string {
 	names := slices.Concat(slices.Collect(maps.Keys(declared)), slices.Collect(maps.Keys(r.Loaded)), r.Uncertain)

@@ -2,6 +2,7 @@ package settings
 
 import (
 	"fmt"
+	"maps"
 	"testing"
 )
 
@@ -62,6 +63,30 @@ func TestASetWithoutSettingsFallsBackOnThoseThatItStillHad(t *testing.T) {
 	for failures, want := range []string{"map[]", "map[fixed:1]", "map[]"} {
 		if got := fmt.Sprint(candidates(nil, earlier, failures)[0]); got != want {
 			t.Errorf("got %s after %d failures, want %s", got, failures, want)
+		}
+	}
+}
+
+func TestAStartKeepsTheValuesThatStillWork(t *testing.T) {
+	accepts := func(v Values) bool {
+		lacksPlugin := v["audit"] != "" && v["plugin"] == ""
+		return v["retired"] == "" && v["misspelled"] == "" && !lacksPlugin
+	}
+	worked, rest := Values{"audit": "1", "plugin": "1", "retired": "1"}, Values{"audit": "1", "plugin": "1"}
+	wrong, started := Values{"size": "2", "misspelled": "1"}, Values{"size": "1"}
+
+	for name, c := range map[string]struct {
+		declared, want Values
+		earlier        history
+	}{
+		"an upgrade has retired a setting":            {declared: worked, earlier: history{Loaded: worked, Started: worked}, want: rest},
+		"the settings were added by a reload":         {declared: worked, earlier: history{Loaded: worked}, want: rest},
+		"the definition has also become wrong":        {declared: wrong, earlier: history{Loaded: worked}, want: rest},
+		"the only loaded setting is retired":          {declared: wrong, earlier: history{Loaded: Values{"retired": "1"}, Started: started}, want: started},
+		"values that have never worked are not split": {declared: wrong},
+	} {
+		if got := firstAccepted(candidates(c.declared, c.earlier, 0), c.earlier, accepts); !maps.Equal(got, c.want) {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
 	}
 }

@@ -124,17 +124,14 @@ func choose(ctx context.Context, call *manager.Call, server Server) record {
 	}
 
 	var refusal error
-	next := record{Declared: declared, Failures: previous.failuresBefore(declared)}
-	for _, values := range candidates(declared, earlier, next.Failures) {
-		if len(values) > 0 {
-			if _, err := server.Try(ctx, values, nil); err != nil {
-				refusal = cmp.Or(refusal, err)
-				continue
-			}
-		}
-		next.Started, next.Loaded = values, values
-		break
+	accepts := func(values Values) bool {
+		_, err := server.Try(ctx, values, nil)
+		refusal = cmp.Or(refusal, err)
+		return err == nil
 	}
+	next := record{Declared: declared, Failures: previous.failuresBefore(declared)}
+	next.Started = firstAccepted(candidates(declared, earlier, next.Failures), earlier, accepts)
+	next.Loaded = next.Started
 
 	if !maps.Equal(next.Started, declared) {
 		call.WarnOfFallback("settings", cmp.Or(refusal, call.FailedStart()))

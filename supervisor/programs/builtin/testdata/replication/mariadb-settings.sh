@@ -61,7 +61,15 @@ restart_alone 2 '"max_connections": "lots"'
 has_value 2 max_connections 80 server_audit_events CONNECT
 rejects_settings 2 '"max_connections": "lots"' "value 'lots'"
 
-step "so does the start after a value has stopped the server"
+step "a start keeps the other settings if the server no longer knows one of them"
+as_root 2 "UNINSTALL SONAME 'server_audit'"
+restart_alone 2 "$good"
+has_value 2 max_connections 80 time_zone +02:00
+grep -q server_audit_events 2/opt/supd-program/run/supd-warning
+as_root 2 "INSTALL SONAME 'server_audit'"
+loads 2 "$good"
+
+step "the start after a value has stopped the server uses the last ones that worked"
 stop 2
 fatal="$good"', "default_storage_engine": "none"'
 prepare_alone 2 "$fatal"
