@@ -464,6 +464,8 @@ load_snapshot() {
 
   triggers=$(dump "${databases[@]}" --no-create-db --no-create-info)
   dump --databases mysql --routines --events --ignore-table-data=mysql.gtid_slave_pos | load_copy
+  # A view that calls a function can be created only when the server knows their definers. The primary may lack supd's accounts.
+  load_copy <<<"FLUSH PRIVILEGES; $(<"$run/own-accounts.sql")"
   dump "${databases[@]}" --routines --events --skip-triggers | load_copy
   insert_statements | load_copy
   load_copy <<<"$triggers"

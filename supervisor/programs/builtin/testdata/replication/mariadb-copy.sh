@@ -36,11 +36,15 @@ as_root 0 "SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO';
   CREATE SEQUENCE counter NOCACHE; DO NEXTVAL(counter);
   CREATE FUNCTION one() RETURNS INT DETERMINISTIC RETURN 1;
   CREATE VIEW ones AS SELECT one() FROM numbers;
+  CREATE DEFINER = app FUNCTION two() RETURNS INT DETERMINISTIC RETURN 2;
+  CREATE DEFINER = app VIEW twos AS SELECT two();
+  CREATE ROLE reporting; GRANT SELECT, EXECUTE ON app.* TO reporting;
+  CREATE DEFINER = reporting VIEW threes AS SELECT one() + two() FROM twos;
   CREATE EVENT daily ON SCHEDULE EVERY 1 DAY DO DO 1;
   CREATE TRIGGER zero BEFORE INSERT ON numbers FOR EACH ROW SET NEW.f = 0"
 contents="CHECKSUM TABLE strings, times, prices, Prices, periods, \`o'd\`\`d é\` EXTENDED;
   SELECT id, f + 0e0, g + 0e0, d, n, b + 0, u, twice, hidden + 0e0 FROM numbers; SELECT p, row_start, row_end FROM prices FOR SYSTEM_TIME ALL;
-  SELECT p FROM by_id; SELECT * FROM counter, ones; SELECT trigger_name FROM information_schema.TRIGGERS; SELECT name FROM mysql.event"
+  SELECT p FROM by_id; SELECT * FROM counter, ones, twos, threes; SELECT trigger_name FROM information_schema.TRIGGERS; SELECT name FROM mysql.event"
 contents() { as_root "$1" "$contents" && checksums "$1"; }
 is_exact() { diff <(contents 0) <(contents "$1"); }
 
