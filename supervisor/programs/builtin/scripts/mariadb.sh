@@ -45,6 +45,8 @@ for_server() {
 configure() {
   local path
   {
+    # mariadb-upgrade needs the data directory, so it only serves the member's own server. See trust_own_server.
+    [ -z "$SUP_TLS_DIR" ] || printf '%s\n' '[mariadb-upgrade]' loose-ssl-verify-server-cert=0
     printf '%s\n' '[client]' user=root '[mysqld]' datadir=/var/lib/mysql pid-file=/run/mysqld/mysqld.pid \
       skip-name-resolve character-set-server=utf8mb4
     [[ -z $PROGRAM_BUFFERS || $PROGRAM_SIDECAR = true ]] || echo "innodb-buffer-pool-size=${PROGRAM_BUFFERS}M"

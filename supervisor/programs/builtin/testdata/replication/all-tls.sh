@@ -72,6 +72,9 @@ complete 1
 [ "$(senders 2)" = "$before" ] || fail "the replica has reconnected"
 
 if [[ $image = mariadb && -z $released_members ]]; then # 0.4.0 restores neither
+  step "mariadb-upgrade reaches a server that requires TLS"
+  (become 2 mariadb-upgrade -S "$top/2/run/mysqld/mysqld.sock" -proot --force --upgrade-system-tables --silent)
+
   step "each member restores the account for renewals, and the routines for copies"
   run 1 status
   as_root 2 'DROP USER supd_tls@localhost; DROP FUNCTION mysql.supd_backup_size; DROP PROCEDURE mysql.supd_backup'
