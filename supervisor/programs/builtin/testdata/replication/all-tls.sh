@@ -73,7 +73,9 @@ complete 1
 
 if [[ $image = mariadb && -z $released_members ]]; then # 0.4.0 restores neither
   step "mariadb-upgrade reaches a server that requires TLS"
-  (become 2 mariadb-upgrade -S "$top/2/run/mysqld/mysqld.sock" -proot --force --upgrade-system-tables --silent)
+  # With a password, a client could verify the server without its CA.
+  as_root 2 "SET sql_log_bin = 0; GRANT ALL ON *.* TO $(id -un)@localhost IDENTIFIED VIA unix_socket"
+  (become 2 mariadb-upgrade -S "$top/2/run/mysqld/mysqld.sock" "--user=$(id -un)" --force --upgrade-system-tables --silent)
 
   step "each member restores the account for renewals, and the routines for copies"
   run 1 status
