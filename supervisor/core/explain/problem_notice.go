@@ -86,8 +86,8 @@ var notices = map[string]notice{
 		reason:  "EventsStopped",
 		verb:    verb{"has scheduled events that do not run", "have scheduled events that do not run"},
 		message: "the scheduler is off, or these events have not followed a change of primary",
-		next: `make sure that the set's settings have event_scheduler = "ON". Then run ALTER EVENT with ENABLE or DISABLE for each, as its definer. ` +
-			"Check first whether an event that runs once has already run",
+		next: `make sure that the set's settings have event_scheduler = "ON", and run supctl reload for the set. ` +
+			"If events remain, run ALTER EVENT with ENABLE or DISABLE for each, as its definer. Check first whether an event that runs once has already run",
 	},
 	state.LibrariesNotice: {
 		reason:  "LibraryMissing",
