@@ -304,6 +304,12 @@ func TestSoakMoveBesideAHungDisk(t *testing.T) {
 	h.must(1, "supctl move db-0 --to h2")
 	h.until(1, "supctl status | grep 'storage class fast is unavailable'")
 	h.must(1, "timeout 15 systemctl restart supd")
+
+	// The new daemon does not touch the hung disk, so the destination's next attempt cancels the move.
+	h.until(2, "supctl status | grep -A 1 'the move of db-0 failed' | grep 'not responding'")
 	h.doInLab("resume", "1")
+	h.until(2, "supctl ps | grep db-0 | grep -w h1 | grep Running | grep -w yes")
+
+	h.until(2, "supctl move db-0 --to h2")
 	h.until(2, "supctl ps | grep db-0 | grep -w h2 | grep Running")
 }
