@@ -483,8 +483,9 @@ copy_rows() {
 
   mariadb-install-db --no-defaults "--datadir=$1" --skip-test-db --skip-name-resolve "${layout[@]}" >/dev/null
   rm -f "$1"/*_upgrade_info # the system tables will be the primary's, so mariadb-upgrade must not take them for current
-  # Strict mode would refuse a table that a session of the primary has created without it.
-  start_temporary "$1" --innodb-flush-log-at-trx-commit=0 --secure-timestamp=NO --innodb-strict-mode=0
+  # Strict mode would refuse a table that a session of the primary has created without it. The dump drops and creates each
+  # routine, which must leave the primary's grants on that routine alone.
+  start_temporary "$1" --innodb-flush-log-at-trx-commit=0 --secure-timestamp=NO --innodb-strict-mode=0 --automatic-sp-privileges=0
   with_progress temporary_bytes copy_snapshot
   finish TERM
   touch "$1/$logical_mark"

@@ -40,11 +40,14 @@ as_root 0 "SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO';
   CREATE DEFINER = app VIEW twos AS SELECT two();
   CREATE ROLE reporting; GRANT SELECT, EXECUTE ON app.* TO reporting;
   CREATE DEFINER = reporting VIEW threes AS SELECT one() + two() FROM twos;
+  CREATE PROCEDURE nothing() DO 1;
+  CREATE USER narrow; GRANT EXECUTE ON FUNCTION two TO narrow; GRANT EXECUTE ON PROCEDURE nothing TO narrow; GRANT SELECT (f) ON numbers TO narrow;
   CREATE EVENT daily ON SCHEDULE EVERY 1 DAY DO DO 1;
   CREATE TRIGGER zero BEFORE INSERT ON numbers FOR EACH ROW SET NEW.f = 0"
 contents="CHECKSUM TABLE strings, times, prices, Prices, periods, \`o'd\`\`d é\` EXTENDED;
   SELECT id, f + 0e0, g + 0e0, d, n, b + 0, u, twice, hidden + 0e0 FROM numbers; SELECT p, row_start, row_end FROM prices FOR SYSTEM_TIME ALL;
-  SELECT p FROM by_id; SELECT * FROM counter, ones, twos, threes; SELECT trigger_name FROM information_schema.TRIGGERS; SELECT name FROM mysql.event"
+  SELECT p FROM by_id; SELECT * FROM counter, ones, twos, threes; SELECT trigger_name FROM information_schema.TRIGGERS; SELECT name FROM mysql.event;
+  SELECT user, routine_name, proc_priv FROM mysql.procs_priv ORDER BY 1, 2; SHOW GRANTS FOR narrow; SHOW GRANTS FOR app; SHOW GRANTS FOR reporting"
 contents() { as_root "$1" "$contents" && checksums "$1"; }
 is_exact() { diff <(contents 0) <(contents "$1"); }
 
