@@ -109,7 +109,7 @@ func (t *setTracer) addProgramWarnings(m *state.Member) {
 			p.Severity = api.SeverityError
 			p.verb = verb{"could not start with the database's configuration", "could not start with the database's configuration"}
 			p.Message = report.Warning
-			p.Next = "the server runs with those of its earlier values that still work. Correct the definition, or undo the change"
+			p.Next = "the server runs with earlier values, or without those that it refuses. Correct the definition, or undo the change"
 			p.offer(t.command("rollout undo " + t.ref.Name))
 		})
 	} else if phrase.IsAboutLostFiles(report.Warning) {

@@ -84,14 +84,20 @@ func candidates(declared Values, earlier history, failures int) []Values {
 	return slices.Concat(distinct[first:], distinct[:first])
 }
 
-// firstAccepted returns the values for a start. If the server refuses the last values that worked, the server itself has changed, as
-// when an upgrade retires an option. It then gets the rest of those values, or one outdated name would cost it all of its settings.
-func firstAccepted(candidates []Values, earlier history, accepts func(Values) bool) Values {
-	for _, values := range candidates {
+// valuesForStart returns the first candidate that the server accepts. The best known values are those that last worked, or the declared ones
+// on a member without a history. If the server refuses even those, as when an upgrade has retired an option, it gets the part that it
+// accepts. One outdated name would otherwise cost it all of its settings.
+func valuesForStart(declared Values, earlier history, failures int, accepts func(Values) bool) Values {
+	bestKnown := earlier.Loaded
+	if len(bestKnown) == 0 {
+		bestKnown = declared
+	}
+
+	for _, values := range candidates(declared, earlier, failures) {
 		if len(values) == 0 || accepts(values) {
 			return values
 		}
-		if !maps.Equal(values, earlier.Loaded) {
+		if !maps.Equal(values, bestKnown) {
 			continue
 		}
 		if part := acceptedPart(values, accepts); len(part) > 0 {

@@ -78,14 +78,16 @@ func TestAStartKeepsTheValuesThatStillWork(t *testing.T) {
 	for name, c := range map[string]struct {
 		declared, want Values
 		earlier        history
+		failures       int
 	}{
-		"an upgrade has retired a setting":            {declared: worked, earlier: history{Loaded: worked, Started: worked}, want: rest},
-		"the settings were added by a reload":         {declared: worked, earlier: history{Loaded: worked}, want: rest},
-		"the definition has also become wrong":        {declared: wrong, earlier: history{Loaded: worked}, want: rest},
-		"the only loaded setting is retired":          {declared: wrong, earlier: history{Loaded: Values{"retired": "1"}, Started: started}, want: started},
-		"values that have never worked are not split": {declared: wrong},
+		"an upgrade has retired a setting":         {declared: worked, earlier: history{Loaded: worked, Started: worked}, want: rest},
+		"the settings were added by a reload":      {declared: worked, earlier: history{Loaded: worked}, want: rest},
+		"the definition has also become wrong":     {declared: wrong, earlier: history{Loaded: worked}, want: rest},
+		"the only loaded setting is retired":       {declared: wrong, earlier: history{Loaded: Values{"retired": "1"}, Started: started}, want: started},
+		"a new volume has no history":              {declared: worked, want: rest},
+		"the accepted part has stopped the server": {declared: worked, failures: 1},
 	} {
-		if got := firstAccepted(candidates(c.declared, c.earlier, 0), c.earlier, accepts); !maps.Equal(got, c.want) {
+		if got := valuesForStart(c.declared, c.earlier, c.failures, accepts); !maps.Equal(got, c.want) {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
 	}

@@ -130,7 +130,7 @@ func choose(ctx context.Context, call *manager.Call, server Server) record {
 		return err == nil
 	}
 	next := record{Declared: declared, Failures: previous.failuresBefore(declared)}
-	next.Started = firstAccepted(candidates(declared, earlier, next.Failures), earlier, accepts)
+	next.Started = valuesForStart(declared, earlier, next.Failures, accepts)
 	next.Loaded = next.Started
 
 	if !maps.Equal(next.Started, declared) {
