@@ -85,6 +85,41 @@ func handingOver(t *testing.T) *fixture {
 	return b
 }
 
+// retryingBesideANewMember returns a set of four members in which web-2 retries the onLeave hook of a cancelled scale-down.
+func retryingBesideANewMember(t *testing.T) *fixture {
+	t.Helper()
+	b := hookedSet(t, 3, spec.HookOnLeave)
+	b.scale(2)
+	b.expect("onLeave 2")
+	b.scale(4)
+	b.answer(2, spec.HookFailed)
+	b.settle()
+	b.report(spec.MemberRunning, 3)
+	b.notReady(2)
+	b.now = b.now.Add(time.Minute)
+	b.expect("onLeave 2")
+	b.report(spec.MemberRunning, 2)
+	return b
+}
+
+func TestRemovalWaitsForTheOnLeaveHookOfALowerMember(t *testing.T) {
+	t.Parallel()
+	for _, replicas := range []int{2, 3} {
+		t.Run(fmt.Sprint(replicas, " replicas"), func(t *testing.T) {
+			t.Parallel()
+			b := retryingBesideANewMember(t)
+			b.scale(replicas)
+			b.expect()
+			if got := b.waits(); !strings.Contains(got, "web-3 HookRunning") {
+				t.Errorf("got the waits %q, want web-3 to wait for the hook", got)
+			}
+
+			b.answer(2, spec.HookSucceeded)
+			b.expect("onLeave 3")
+		})
+	}
+}
+
 func TestHookWithinItsTimeoutIsProgress(t *testing.T) {
 	t.Parallel()
 	b := handingOver(t)

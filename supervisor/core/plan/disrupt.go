@@ -144,6 +144,9 @@ var gates = []gate{
 	{check: (*disruption).allHealthy, reason: spec.ReasonScaleDownBlocked, waits: map[disruptionKind]string{
 		scaleDown: "cannot be removed while any member is unhealthy (%s)",
 	}},
+	{check: (*disruption).noOtherOnLeave, reason: spec.ReasonHookRunning, waits: map[disruptionKind]string{
+		scaleDown: "will be removed once the onLeave hook of %s has finished",
+	}},
 	{check: (*disruption).afterLeaveDone, reason: spec.ReasonAfterLeaveWaits, waits: map[disruptionKind]string{
 		scaleDown: "will be removed once the afterLeave hook for %s has succeeded",
 	}},
@@ -476,6 +479,17 @@ func (d *disruption) allHealthy() *objection {
 	}
 	each := xslices.Map(blockers, func(u state.Unhealthy) string { return u.Name + ": " + u.Message })
 	return &objection{on: blockers[0].Name, args: []any{strings.Join(each, "; ")}}
+}
+
+// noOtherOnLeave delays a removal while another member runs its onLeave hook, which a change of the set's ordinals may have left
+// running. The application would otherwise lose two members at the same time. A member that a user has accepted as lost delays
+// nothing, because its hook may never end.
+func (d *disruption) noOtherOnLeave() *objection {
+	other := d.setPlan.runnerOfOnLeave()
+	if other == nil || other == d.member || acceptedAsLost(d.setPlan.set, other) {
+		return nil
+	}
+	return &objection{on: other.Name(), args: []any{other.Name()}}
 }
 
 // afterLeaveDone delays a removal until the afterLeave hook has succeeded for the members that were removed earlier, so that the

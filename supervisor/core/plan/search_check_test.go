@@ -164,6 +164,11 @@ func (w *world) checkStep(c state.Command, isFresh bool) {
 			w.checkBudget(m, state.WhyRollout, isFresh)
 		}
 		w.checkTrial(m, c.Revision)
+	case *state.AskHook:
+		if m := w.member(c.Ordinal); isFresh && c.Hook == spec.HookOnLeave {
+			w.checkStopOrder(m, state.WhyScaleDown)
+			w.checkSingleLeave(m)
+		}
 	case *state.UndoRollout:
 		w.checkUndoTarget(c.Revision)
 	case *state.StopMember:
@@ -220,8 +225,10 @@ func (w *world) checkStopOrder(m *state.Member, why state.StopReason) {
 
 func (w *world) checkScaleDown(m *state.Member) {
 	isUnhealthy := func(other *state.Member) bool {
-		mayAwaitReturn := other.Epoch == 0 && m.RanOnLeave() // a member that has left must go before it can join again
-		return other.Desired != state.DesiredGone && !w.serves(other) && !w.accepted[other.Ordinal] && !mayAwaitReturn
+		mayAwaitReturn := other.Epoch == 0 && m.RanOnLeave()       // a member that has left must go before it can join again
+		hasLeft := other.RanOnLeave() && !w.isVoter(other.Ordinal) // it only waits for its turn to be stopped, and may never serve again
+		isOnItsWayOut := other.Desired == state.DesiredGone || hasLeft
+		return !isOnItsWayOut && !w.serves(other) && !w.accepted[other.Ordinal] && !mayAwaitReturn
 	}
 	isDeadVoter := func(ordinal int, other *state.Member) bool { return other == nil && !w.isWaived(ordinal) }
 	if unhealthy := append(w.others(m, isUnhealthy), w.counted(m, isDeadVoter)...); len(unhealthy) > 0 {

@@ -129,6 +129,16 @@ func (w *world) checkLeaveHook(m *state.Member) {
 	}
 }
 
+// checkSingleLeave checks a request for onLeave. The program must not lose two members at the same time.
+func (w *world) checkSingleLeave(m *state.Member) {
+	isLeaving := func(other *state.Member) bool {
+		return w.runningHook(other) == spec.HookOnLeave && !w.accepted[other.Ordinal]
+	}
+	if leaving := w.others(m, isLeaving); len(leaving) > 0 {
+		w.fail(propertyUndisturbed, "%s begins to leave during the onLeave hook of %v", m.Name(), leaving)
+	}
+}
+
 // checkInterruption checks a stop that supd has chosen. Only an update may end a hook, and only one that has failed before.
 func (w *world) checkInterruption(m *state.Member, why state.StopReason) {
 	isCorrection := why == state.WhyRollout && m.HookHasFailed(spec.HookOnLeave)
