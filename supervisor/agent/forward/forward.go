@@ -162,8 +162,8 @@ func (s *Services) plan(ctx context.Context, v *state.View, fresh reconcile.Fres
 	case fresh.Forgotten: // the restrictions stay, because the members may still be running
 		s.planned, s.want = nil, network.Forwarding{Restrictions: s.want.Restrictions}
 	case v != s.planned || !slices.Equal(withdrawn, s.withdrawn):
-		s.planned, s.withdrawn, s.want = v, withdrawn, Plan(v, s.opts.Node)
-		dropOwnMembers(s.want, withdrawn)
+		s.planned, s.withdrawn = v, withdrawn
+		s.want = withoutOwnMembers(Plan(v, s.opts.Node), withdrawn)
 		s.want.Restrictions = planRestrictions(v, s.opts.Node, s.starts)
 		s.starts.prune(v, s.opts.Node)
 		s.drainDiverted()

@@ -111,18 +111,13 @@ func (p planner) backend(route state.Route, m *state.Member, port spec.Port) (ne
 	return b, ok && number != 0 && !unreachable
 }
 
-// dropOwnMembers removes this node's members from some services of a new plan. The keeper then resets their connections, and refuses
-// new ones unless the service has other targets.
-func dropOwnMembers(f network.Forwarding, services []string) {
-	isOwn := func(b network.Backend) bool { return b.Member != "" }
-	for _, s := range f.Services {
-		if !slices.Contains(services, s.Name) {
-			continue
-		}
-		for i, port := range s.Ports {
-			s.Ports[i].Backends = slices.DeleteFunc(port.Backends, isOwn)
-		}
-	}
+// withoutOwnMembers returns a plan in which some services lack this node's members. The keeper then resets their connections, and
+// refuses new ones unless the service has other targets.
+func withoutOwnMembers(f network.Forwarding, services []string) network.Forwarding {
+	return f.Without(func(s network.Service, b network.Backend) bool {
+		isOwn := b.Member != ""
+		return isOwn && slices.Contains(services, s.Name)
+	})
 }
 
 func ipv4(text string) (netip.Addr, bool) {

@@ -142,7 +142,7 @@ func (f *Forwarder) isRetiredLocked(b Backend) bool {
 // replace makes next the desired state, without its retired backends. It reports whether the host has to be changed.
 func (f *Forwarder) replace(next Forwarding) bool {
 	f.retiredMu.Lock()
-	next = next.without(f.isRetiredLocked)
+	next = next.Without(func(_ Service, b Backend) bool { return f.isRetiredLocked(b) })
 	f.wanted = next
 	f.retiredMu.Unlock()
 

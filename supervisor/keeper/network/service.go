@@ -132,13 +132,13 @@ func (f Forwarding) serviceAt(address netip.Addr) (Service, bool) {
 	return xslices.Find(f.Services, func(s Service) bool { return s.Address == address })
 }
 
-// without returns a copy that lacks the backends for which gone is true.
-func (f Forwarding) without(gone func(Backend) bool) Forwarding {
+// Without returns a copy that lacks the backends for which gone is true.
+func (f Forwarding) Without(gone func(Service, Backend) bool) Forwarding {
 	f.Services = slices.Clone(f.Services)
-	for i := range f.Services {
-		ports := slices.Clone(f.Services[i].Ports)
+	for i, s := range f.Services {
+		ports := slices.Clone(s.Ports)
 		for j := range ports {
-			ports[j].Backends = slices.DeleteFunc(slices.Clone(ports[j].Backends), gone)
+			ports[j].Backends = slices.DeleteFunc(slices.Clone(ports[j].Backends), func(b Backend) bool { return gone(s, b) })
 		}
 		f.Services[i].Ports = ports
 	}
