@@ -21,10 +21,20 @@ func (v *View) IsReturning(m *Member) bool {
 // AwaitedReturns lists the desired ordinals of s that will return with their data after an undelete or a restore, but have no
 // member record yet. The application still counts them, so they use the budget. A cold start waits for them too, because they may
 // have the newest data.
-func (v *View) AwaitedReturns(s *Set) (ordinals []int) {
+func (v *View) AwaitedReturns(s *Set) []int {
+	return v.unplacedWith(s, func(vol *Volume) bool { return vol.Restored })
+}
+
+// UnplacedWithData lists the desired ordinals of s that have no member record yet, and will start on a retained directory.
+func (v *View) UnplacedWithData(s *Set) []int {
+	return v.unplacedWith(s, func(vol *Volume) bool { return vol.Made && hasVolume(s.Spec.Volumes, vol.Template) })
+}
+
+// unplacedWith lists the desired ordinals of s that have no member record, and for which a matching volume is kept.
+func (v *View) unplacedWith(s *Set, matches func(*Volume) bool) (ordinals []int) {
 	for vol := range v.SetVolumes(s.Meta.Namespace, s.Meta.Name) {
 		isKept := vol.Phase == spec.VolumeRetained || vol.Returning()
-		bringsData := vol.Restored && isKept && vol.Current()
+		bringsData := matches(vol) && isKept && vol.Current()
 		if bringsData && s.Wants(vol.Ordinal) && v.Member(vol.Namespace, vol.Set, vol.Ordinal) == nil {
 			ordinals = xslices.AppendNew(ordinals, vol.Ordinal)
 		}

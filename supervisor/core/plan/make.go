@@ -117,7 +117,7 @@ func (p *planner) steps(w *setPlan) {
 	case p.switchOver(w): // likewise
 	default:
 		// Keep the set running: a primary, a node for every member, and a start for those that are down.
-		p.countReturning(w)
+		p.countAbsent(w)
 		p.failover(w)
 		p.reserve(w)
 		p.cancelRemovals(w)
@@ -163,7 +163,8 @@ type setPlan struct {
 
 	recalled  []*state.Member // the members that stay because of a scale-up, although their removal had begun
 	unstarted int             // desired ordinals that have never started, and so are not part of the application's quorum
-	returning []int           // desired ordinals that have not started since an undelete or a restore
+	absent    []int           // desired ordinals that have not started either, but are part of that quorum because of their data
+	returning []int           // those of them that return after an undelete or a restore
 	asked     *state.Member   // the member that this plan asks to run a leave hook
 	shrinks   bool            // this plan has a step of a scale-down
 

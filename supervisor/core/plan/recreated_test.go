@@ -54,3 +54,39 @@ func TestLateCommandDoesNotReachARecreatedSet(t *testing.T) {
 		})
 	}
 }
+
+// The data of a recreated set lists its former members, so the application counts one that has not started again.
+func TestMemberOfARecreatedSetUsesTheBudgetBeforeItStarts(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		policy      func(*spec.StatefulSetSpec)
+		wantsStop   bool
+		isScheduled bool
+	}{
+		"without a record":       {policy: inParallel},
+		"with a record":          {policy: inParallel, isScheduled: true},
+		"within a larger budget": {policy: func(s *spec.StatefulSetSpec) { inParallel(s); unavailable("70%")(s) }, wantsStop: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := spreadOut(t, 3, c.policy)
+			absent, drained := b.member(0).Node, b.member(1).Node
+			b.gone()
+
+			if !c.isScheduled {
+				b.do(&state.DrainNode{Name: absent})
+			}
+			b.mustSet(3, "a", c.policy)
+			b.do(b.plan().Commands[0]) // the members are assigned to their nodes
+			b.do(&state.DrainNode{Name: absent})
+			b.settle()
+			b.report(spec.MemberRunning, 1, 2)
+
+			b.do(&state.DrainNode{Name: drained})
+			b.settle()
+			if isStopped := b.member(1).Desired != state.DesiredRun; isStopped != c.wantsStop {
+				t.Errorf("web-1 is stopped: %v, want %v; waits: %s", isStopped, c.wantsStop, b.waits())
+			}
+		})
+	}
+}

@@ -190,23 +190,50 @@ func (p *planner) bootstraps(w *setPlan, m *state.Member) bool {
 	})
 }
 
-// countReturning finds the desired ordinals that have not started since an undelete or a restore, but still have their data. Their
-// records are new, but the application still lists them as members. They must therefore count as unavailable members that use the
-// budget, and not as new members that have yet to join.
-func (p *planner) countReturning(w *setPlan) {
+// countAbsent finds the desired ordinals that have not started yet, but whose data comes from an undelete, a restore or an earlier set
+// of the same name. Their records are new, but the application still lists them as members. They must therefore count as unavailable
+// members that use the budget, and not as new members that have yet to join.
+func (p *planner) countAbsent(w *setPlan) {
 	if w.unstarted == 0 {
 		return
 	}
+
+	w.returning = p.returningOrdinals(w)
+	w.absent = slices.Concat(w.returning, p.inheritedOrdinals(w))
+	slices.Sort(w.absent)
+	w.absent = slices.Compact(w.absent)
+	w.unstarted -= len(w.absent)
+}
+
+// returningOrdinals returns, in order, the desired ordinals that have not started since an undelete or a restore.
+func (p *planner) returningOrdinals(w *setPlan) (ordinals []int) {
 	if !w.hasAll {
-		w.returning = p.view.AwaitedReturns(w.set)
+		ordinals = p.view.AwaitedReturns(w.set)
 	}
 	for _, m := range w.wanted {
 		if m.VolumesState == state.VolumesReturned && p.view.IsReturning(m) {
-			w.returning = append(w.returning, m.Ordinal)
+			ordinals = append(ordinals, m.Ordinal)
 		}
 	}
-	slices.Sort(w.returning)
-	w.unstarted -= len(w.returning)
+	slices.Sort(ordinals)
+	return ordinals
+}
+
+// inheritedOrdinals returns the desired ordinals of a recreated set that have yet to start on their retained volumes. Once a set has
+// formed, such volumes come from a scale-down instead, so the application no longer lists their ordinals.
+func (p *planner) inheritedOrdinals(w *setPlan) (ordinals []int) {
+	if w.set.Formed {
+		return nil
+	}
+	if !w.hasAll {
+		ordinals = p.view.UnplacedWithData(w.set)
+	}
+	for _, m := range w.wanted {
+		if m.Epoch == 0 && m.VolumesState == state.VolumesReturned {
+			ordinals = append(ordinals, m.Ordinal)
+		}
+	}
+	return ordinals
 }
 
 // startNew starts the members that have never run. Unless podManagementPolicy is Parallel, they start one at a time from the lowest

@@ -219,12 +219,12 @@ func (p *planner) mayReplace(w *setPlan, m *state.Member) bool {
 // down returns the ordinals that count against the budget. Rollouts, drains and moves share that one budget, and the cause of an outage
 // does not matter, because the application's quorum depends only on how many members are missing. These ordinals count:
 //   - those that this plan starts for the first time,
-//   - those that have yet to start again after an undelete or a restore,
+//   - those that have yet to start again on their data (see countAbsent),
 //   - the members that usesBudget counts, such as unavailable ones,
 //   - removed members that the application may still list, until their leave hooks have succeeded.
 func (p *planner) down(w *setPlan) map[int]bool {
 	down := maps.Clone(w.begun)
-	for _, ordinal := range w.returning {
+	for _, ordinal := range w.absent {
 		down[ordinal] = true
 	}
 	for _, m := range w.members {
@@ -313,8 +313,8 @@ func (p *planner) firstDown(w *setPlan, waiting *state.Member) (name, why string
 			return m.Name(), p.why(w, m)
 		}
 	}
-	if len(w.returning) > 0 {
-		name := spec.MemberName(w.set.Meta.Name, w.returning[0])
+	if len(w.absent) > 0 {
+		name := spec.MemberName(w.set.Meta.Name, w.absent[0])
 		return name, name + ": the member has not returned to its volumes yet"
 	}
 	return "", "no member is currently unavailable"
@@ -381,6 +381,6 @@ func (w *setPlan) allowance() int { return max(MaxUnavailable(w.set)-w.unstarted
 // Allowance returns how many members of a set may be unavailable now.
 func Allowance(v *state.View, s *state.Set) int {
 	w := newSetPlan(s, v.SetMembers(s.Meta.Namespace, s.Meta.Name), nil)
-	(&planner{view: v}).countReturning(w)
+	(&planner{view: v}).countAbsent(w)
 	return w.allowance()
 }
