@@ -277,6 +277,8 @@ resume() {
   done
 }
 
+thaw() { echo 0 >"$(cgroups)/$net/h$1/cgroup.freeze"; }
+
 # cut_power takes the link down first. The host's network namespace outlives its processes, and would otherwise close their
 # connections and answer ARP.
 cut_power() {
@@ -284,6 +286,7 @@ cut_power() {
     unplug "$1"
     resume "$1"
     kill -9 "$p"
+    thaw "$1" # the parent of its first process is frozen too, and has to collect that process
     gone "$1" 600
   fi
 }
@@ -358,7 +361,7 @@ case $verb in
   unplug) unplug "$1" ;;
   plug) ip -n "$net" link set "v$1" up ;;
   freeze) echo 1 >"$(cgroups)/$net/h$1/cgroup.freeze" ;;
-  thaw) echo 0 >"$(cgroups)/$net/h$1/cgroup.freeze" ;;
+  thaw) thaw "$1" ;;
   disk) disk "$@" ;;
   hang) hang "$1" "$2" ;;
   resume) resume "$1" ;;
