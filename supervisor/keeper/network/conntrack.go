@@ -21,7 +21,9 @@ type trackedConnection struct {
 	Connection
 	// backend is where it was forwarded to, and seenAs is the client's address there.
 	backend, seenAs netip.AddrPort
-	// open means that neither end is known to have abandoned it.
+	// open means that the server has answered, and that neither end is known to have abandoned it. Only such a connection may be
+	// tickled. A client that is still connecting repeats its SYN by itself, and a NAT in front of it would mistake the tickle for the
+	// server's answer. The NAT could then drop everything that follows the real answer.
 	open bool
 	// finished means that both ends have closed it. A new connection with the same ports is then translated afresh.
 	finished bool
@@ -40,7 +42,8 @@ func tcpConnection(flow *netlink.ConntrackFlow) (trackedConnection, bool) {
 	}
 	if tcp, ok := flow.ProtoInfo.(*netlink.ProtoInfoTCP); ok {
 		c.finished = tcp.State == nl.TCP_CONNTRACK_TIME_WAIT
-		c.open = !c.finished && tcp.State != nl.TCP_CONNTRACK_CLOSE
+		isAnswered := tcp.State != nl.TCP_CONNTRACK_SYN_SENT
+		c.open = isAnswered && !c.finished && tcp.State != nl.TCP_CONNTRACK_CLOSE
 	}
 	return c, sent.Protocol == unix.IPPROTO_TCP
 }

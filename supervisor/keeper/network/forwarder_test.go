@@ -14,8 +14,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"supd/supervisor/sys/xslices"
 	"supd/supervisor/test/waittest"
 )
 
@@ -160,6 +162,56 @@ func (h *forwardingHost) watchConnections() func(n int) []Connection {
 	}
 }
 
+// clientBehindNAT returns a namespace whose connections the client's host masquerades, as it would those of a container.
+func (n *lan) clientBehindNAT() *os.File {
+	container := n.namespace()
+	n.run(n.client, "ip link add eth1 up type veth peer name eth0 netns "+pathOf(container)+`; ip address add 172.17.0.1/24 dev eth1
+		echo 1 >/proc/sys/net/ipv4/ip_forward
+		nft 'add table nat; add chain nat out { type nat hook postrouting priority 100; }; add rule nat out oifname eth0 masquerade'`)
+	n.run(container, "ip link set eth0 up; ip address add 172.17.0.2/24 dev eth0; ip route add default via 172.17.0.1")
+	return container
+}
+
+// A tickle in the middle of a handshake would leave about half of these connections hanging, so the test opens many.
+func TestClientsThatAreStillConnectingReachTheSuccessor(t *testing.T) {
+	t.Parallel()
+	const clients = 24
+	n := newLAN(t)
+	old, entry, container := n.forwardingHost(1), n.forwardingHost(2), n.clientBehindNAT()
+	old.forward(old.request(false, old.ownServer()))
+	entry.forward(entry.request(false, old.asHop()))
+	established := n.open(container, entry.nodePort(), "h1 10.9.0.2")
+
+	// An unplugged host would fail ARP, which ends the attempts early.
+	n.run(old.ns, "nft 'add table silent; add chain silent in { type filter hook prerouting priority raw; policy drop; }'")
+	sessions, errs := make([]session, clients), make([]error, clients)
+	var dialing sync.WaitGroup
+	for i := range clients {
+		dialing.Go(func() { sessions[i], errs[i] = n.tryOpen(container, entry.nodePort(), waittest.Patience) })
+	}
+	defer dialing.Wait()
+	waittest.Until(t, "all attempts are forwarded", func() error {
+		return Inside(entry.ns, func() error {
+			flows, err := netlink.ConntrackTableList(netlink.ConntrackTable, unix.AF_INET)
+			forwarded := xslices.Filter(flows, func(flow *netlink.ConntrackFlow) bool { return flow.Forward.DstPort == testNodePort })
+			if err == nil && len(forwarded) <= clients {
+				err = fmt.Errorf("got %d tracked connections, want %d", len(forwarded), clients+1)
+			}
+			return err
+		})
+	})
+
+	entry.forward(entry.request(false, entry.ownServer()))
+	n.expectReset(established)
+	dialing.Wait()
+	if err := errors.Join(errs...); err != nil {
+		t.Fatal(err)
+	}
+	for _, s := range sessions {
+		n.expect(s, "h2 10.9.0.9")
+	}
+}
+
 func TestNewHolderResetsTheClientsOfADeadOne(t *testing.T) {
 	t.Parallel()
 	n := newLAN(t)
@@ -167,13 +219,7 @@ func TestNewHolderResetsTheClientsOfADeadOne(t *testing.T) {
 	old.forward(old.request(true, old.ownServer()))
 	next.forward(next.request(false, old.asHop()))
 
-	// This client is behind a NAT, as in a container.
-	container := n.namespace()
-	n.run(n.client, "ip link add eth1 up type veth peer name eth0 netns "+pathOf(container)+`; ip address add 172.17.0.1/24 dev eth1
-		echo 1 >/proc/sys/net/ipv4/ip_forward
-		nft 'add table nat; add chain nat out { type nat hook postrouting priority 100; }; add rule nat out oifname eth0 masquerade'`)
-	n.run(container, "ip link set eth0 up; ip address add 172.17.0.2/24 dev eth0; ip route add default via 172.17.0.1")
-
+	container := n.clientBehindNAT()
 	earlier := n.open(n.client, serviceAddr, "h1 10.9.0.9")
 	await := old.watchConnections()
 	behindNAT, onNextHolder := n.open(container, serviceAddr, "h1 10.9.0.9"), n.open(next.ns, serviceAddr, "h1 10.9.0.2")
