@@ -120,6 +120,25 @@ func TestRemovalWaitsForTheOnLeaveHookOfALowerMember(t *testing.T) {
 	}
 }
 
+func TestAcceptedMemberHidesNoOtherOnLeaveHook(t *testing.T) {
+	t.Parallel()
+	b := hookedSet(t, 5, spec.HookOnLeave)
+	from := func(start, replicas int) {
+		b.mustSet(replicas, "a", func(s *spec.StatefulSetSpec) {
+			withHooks(spec.HookOnLeave)(s)
+			s.Ordinals = &spec.Ordinals{Start: start}
+		})
+	}
+	from(1, 4)
+	b.expect("onLeave 0")
+	from(2, 3)
+	b.expect()
+	b.scale(3, "web-0")
+	b.expect("onLeave 1")
+	b.scale(2, "web-0")
+	b.expect()
+}
+
 func TestHookWithinItsTimeoutIsProgress(t *testing.T) {
 	t.Parallel()
 	b := handingOver(t)

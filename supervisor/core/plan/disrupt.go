@@ -485,11 +485,12 @@ func (d *disruption) allHealthy() *objection {
 // running. The application would otherwise lose two members at the same time. A member that a user has accepted as lost delays
 // nothing, because its hook may never end.
 func (d *disruption) noOtherOnLeave() *objection {
-	other := d.setPlan.runnerOfOnLeave()
-	if other == nil || other == d.member || acceptedAsLost(d.setPlan.set, other) {
-		return nil
+	for _, other := range d.setPlan.runnersOfOnLeave() {
+		if other != d.member && !acceptedAsLost(d.setPlan.set, other) {
+			return &objection{on: other.Name(), args: []any{other.Name()}}
+		}
 	}
-	return &objection{on: other.Name(), args: []any{other.Name()}}
+	return nil
 }
 
 // afterLeaveDone delays a removal until the afterLeave hook has succeeded for the members that were removed earlier, so that the

@@ -297,7 +297,7 @@ func (w *setPlan) isReturning(m *state.Member) bool {
 // waits while there is any doubt about the node, and while an operator has yet to decide about existing data. allNodes is the result of
 // firstStartsAwaitAllNodes.
 func (p *planner) startFirst(w *setPlan, m *state.Member, allNodes bool) {
-	isNew, leaver := !w.isReturning(m), w.runnerOfOnLeave()
+	isNew, leaver := !w.isReturning(m), cmp.Or(w.runnersOfOnLeave()...)
 
 	switch {
 	case m.Stopped != nil:
@@ -332,12 +332,10 @@ func (p *planner) startFirst(w *setPlan, m *state.Member, allNodes bool) {
 	}
 }
 
-// runnerOfOnLeave returns the member that is running its onLeave hook, or nil.
-func (w *setPlan) runnerOfOnLeave() *state.Member {
+// runnersOfOnLeave returns the members that are running their onLeave hooks.
+func (w *setPlan) runnersOfOnLeave() []*state.Member {
 	runsHook := func(m *state.Member) bool { return w.set.Departure(m).RunsHook() }
-	recalled, _ := xslices.Find(w.recalled, runsHook)
-	leaving, _ := xslices.Find(w.leaving, runsHook)
-	return cmp.Or(recalled, leaving)
+	return slices.Concat(xslices.Filter(w.recalled, runsHook), xslices.Filter(w.leaving, runsHook))
 }
 
 // passedOver reports whether the higher ordinals of an ordered set start without waiting for m. The situation is that a user had
