@@ -27,7 +27,7 @@ func (v *View) AwaitedReturns(s *Set) []int {
 
 // UnplacedWithData lists the desired ordinals of s that have no member record yet, and will start on a retained directory.
 func (v *View) UnplacedWithData(s *Set) []int {
-	return v.unplacedWith(s, func(vol *Volume) bool { return vol.Made && hasVolume(s.Spec.Volumes, vol.Template) })
+	return v.unplacedWith(s, s.reuses)
 }
 
 // unplacedWith lists the desired ordinals of s that have no member record, and for which a matching volume is kept.
@@ -174,11 +174,7 @@ func (t *tx) inheritMembers(s, earlier *Set) {
 	}
 
 	volumes := slices.Collect(t.SetVolumes(s.Meta.Namespace, s.Meta.Name))
-	isReused := func(vol *Volume) bool {
-		hasData := vol.Current() && vol.Made && !vol.InTrash()
-		return hasData && s.Wants(vol.Ordinal) && hasVolume(s.Spec.Volumes, vol.Template)
-	}
-	if slices.ContainsFunc(volumes, isReused) {
+	if slices.ContainsFunc(volumes, s.reuses) {
 		if earlier != nil && t.DefinesLeaveHook(s) {
 			s.Gone = slices.DeleteFunc(slices.Clone(earlier.Gone), func(l Leaver) bool { return s.Wants(l.Ordinal) })
 			t.dropFinishedLeavers(s)
@@ -190,6 +186,12 @@ func (t *tx) inheritMembers(s, earlier *Set) {
 	for _, vol := range volumes {
 		t.endReturn(s, vol.Ordinal)
 	}
+}
+
+// reuses reports whether a member of s has an existing directory in vol, or will get one with it.
+func (s *Set) reuses(vol *Volume) bool {
+	hasData := vol.Current() && vol.Made && !vol.InTrash()
+	return hasData && s.Wants(vol.Ordinal) && hasVolume(s.Spec.Volumes, vol.Template)
 }
 
 // readmitLeftOut handles a set that was recreated with too few members to form, and is now scaled up. It forgets the leavers that

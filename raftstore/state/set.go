@@ -349,6 +349,8 @@ func (*MarkFormed) traits() Traits {
 // apply records that all members of a new set have been available together. From then on, new members join the application's cluster
 // instead of bootstrapping one. A set with an onFormed hook is refused until that hook has succeeded, because the hook runs only
 // before the set has formed, and would otherwise be skipped.
+//
+// A recreated set can also form without either, because its data has formed before (see View.ResumesCluster).
 func (c *MarkFormed) apply(t *tx) *spec.Error {
 	old := t.Set(c.Namespace, c.Name)
 	if !old.isAsPlanned(c.IfSetUID, c.IfGeneration) {
@@ -357,7 +359,8 @@ func (c *MarkFormed) apply(t *tx) *spec.Error {
 	if old.Formed {
 		return nil
 	}
-	if first := t.Member(c.Namespace, c.Name, old.Start()); first != nil && !old.HookFormed {
+	resumes := t.ResumesCluster(old)
+	if first := t.Member(c.Namespace, c.Name, old.Start()); first != nil && !old.HookFormed && !resumes {
 		if _, ok := t.HookOf(first, spec.HookOnFormed); ok {
 			return refuse("OnFormed", "the onFormed hook of statefulset %s has not succeeded yet", c.Name)
 		}
@@ -365,7 +368,13 @@ func (c *MarkFormed) apply(t *tx) *spec.Error {
 	s := *old
 	s.Formed = true
 	t.noteSet(&s)
-	t.event(c.Namespace, "statefulset/"+c.Name, "Formed", "all members are available for the first time (replicas: %d)", s.Replicas())
+	t.markReturning(&s)
+
+	why := "all members are available for the first time"
+	if resumes {
+		why = "the set continues with its retained data, so that members with empty volumes join the others"
+	}
+	t.event(c.Namespace, "statefulset/"+c.Name, "Formed", "%s (replicas: %d)", why, s.Replicas())
 	return nil
 }
 

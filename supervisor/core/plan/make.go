@@ -113,6 +113,8 @@ func (p *planner) steps(w *setPlan) {
 		p.stopSet(w)
 		p.moveOffDraining(w)
 	case s.Stopped != nil && !p.view.RepairsDespiteStop(s): // the stop waits for consent, and an older node would refuse every start
+	case p.view.ResumesCluster(s): // before any start, so that the next plan treats the members as it would after an undelete
+		p.markFormed(w)
 	case p.stopMember(w): // the next plan does the rest, with that member counted as down
 	case p.switchOver(w): // likewise
 	default:
@@ -358,7 +360,7 @@ func (p *planner) noteProgress(w *setPlan) {
 		formed = false
 	}
 	if formed && !w.set.Formed {
-		p.propose(&state.MarkFormed{Namespace: w.set.Meta.Namespace, Name: w.set.Meta.Name, IfGeneration: w.set.Meta.Generation, IfSetUID: w.set.Meta.UID})
+		p.markFormed(w)
 	}
 	if current && w.set.FailedReload == nil && w.set.Current != w.set.Revision {
 		p.propose(&state.SetCurrent{
@@ -380,4 +382,8 @@ func (p *planner) emptyTrash() {
 		}
 		p.propose(&state.EmptyVolume{Namespace: v.Namespace, Name: v.Name(), UID: v.UID, IfGeneration: v.Generation})
 	}
+}
+
+func (p *planner) markFormed(w *setPlan) {
+	p.propose(&state.MarkFormed{Namespace: w.set.Meta.Namespace, Name: w.set.Meta.Name, IfGeneration: w.set.Meta.Generation, IfSetUID: w.set.Meta.UID})
 }

@@ -90,3 +90,66 @@ func TestMemberOfARecreatedSetUsesTheBudgetBeforeItStarts(t *testing.T) {
 		})
 	}
 }
+
+// recreatedWithout deletes a set with an onJoin hook, releases the volumes of some members, and applies the set again.
+func recreatedWithout(t *testing.T, hasFormed bool, lost ...int) *fixture {
+	t.Helper()
+	b := newFixture(t, "n1", "n2", "n3")
+	options := func(s *spec.StatefulSetSpec) {
+		withHooks(spec.HookOnJoin)(s)
+		s.PodManagementPolicy = spec.OrderedStarted
+	}
+	b.mustSet(3, "a", options)
+	for o := range 3 {
+		b.settle()
+		b.report(spec.MemberRunning, o)
+	}
+	if hasFormed {
+		b.settle()
+	}
+
+	b.now = b.now.Add(time.Minute)
+	b.deletes(2, 1, 0)
+	for _, o := range lost {
+		b.do(&state.ReleaseVolume{Namespace: "default", Name: spec.VolumeName("data", "web", o), At: b.now.Add(time.Hour)})
+	}
+	b.now = b.now.Add(time.Minute)
+	b.mustSet(3, "a", options)
+	b.settle()
+	return b
+}
+
+// An empty member that bootstraps under its old name could elect a peer that lacks acknowledged writes.
+func TestEmptyMemberOfARecreatedSetJoinsItsPeers(t *testing.T) {
+	t.Parallel()
+	for lost := range 3 {
+		b := recreatedWithout(t, true, lost)
+		if !b.v.Set("default", "web").Formed {
+			t.Errorf("without the data of web-%d, the set has not formed", lost)
+		}
+
+		// The others start at once, because the hook needs their quorum.
+		for o := range 3 {
+			if o == lost && o != 0 {
+				b.report(spec.MemberRunning, 0, 3-lost)
+				b.settle()
+			}
+			if m := b.member(o); m.Epoch == 0 || m.Joining != (o == lost) {
+				t.Errorf("without the data of web-%d, web-%d has the epoch %d, and joins: %v", lost, o, m.Epoch, m.Joining)
+			}
+		}
+	}
+}
+
+func TestRecreatedSetFormsAgainIfNoMemberHasToJoin(t *testing.T) {
+	t.Parallel()
+	for name, b := range map[string]*fixture{
+		"all have data":            recreatedWithout(t, true),
+		"none has data":            recreatedWithout(t, true, 0, 1, 2),
+		"the set had never formed": recreatedWithout(t, false, 0),
+	} {
+		if m := b.member(0); m.Epoch == 0 || m.Joining || b.v.Set("default", "web").Formed {
+			t.Errorf("%s: got %+v, want the first member of a new set", name, m)
+		}
+	}
+}

@@ -78,6 +78,22 @@ func recreations(w *world) []event {
 	return []event{{"supctl apply, with one member fewer", func(w *world) { w.define(original, w.replicas-1) }}}
 }
 
+// incompleteRecreations applies the set again without the data of its first member.
+func incompleteRecreations(w *world) []event {
+	vol := w.v.Volume("default", "data-web-0")
+	if w.web() != nil || vol == nil {
+		return nil
+	}
+	return []event{{"supctl volume release data-web-0, and supctl apply", func(w *world) {
+		if w.submit(&state.ReleaseVolume{Namespace: "default", Name: vol.Name(), At: w.now.Add(time.Minute)}) {
+			w.noteRelease(vol)
+		}
+		again := w.definitionOf(original, w.replicas)
+		again.UID += strconv.FormatUint(w.v.Index, 10) // otherwise its deletion would replace the earlier deleted definition
+		w.submit(again)
+	}}}
+}
+
 func (w *world) deletedSet() *state.Set {
 	if d := w.v.LastDeleted(spec.KindStatefulSet, "default", "web", "", w.now); d != nil {
 		return d.Set
@@ -136,6 +152,14 @@ func (w *world) checkSingleLeave(m *state.Member) {
 	}
 	if leaving := w.others(m, isLeaving); len(leaving) > 0 {
 		w.fail(propertyUndisturbed, "%s begins to leave during the onLeave hook of %v", m.Name(), leaving)
+	}
+}
+
+// checkEmptyVoter checks a starting member. A voter that has lost its data must join again, or it would break its earlier promises.
+func (w *world) checkEmptyVoter(m *state.Member) {
+	hasLostData := w.wasDeleted[m.Ordinal] && w.isVoter(m.Ordinal) && w.data[m.Ordinal] == ""
+	if hasLostData && slices.Contains(w.hooks, spec.HookOnJoin) && !m.Joining {
+		w.fail(propertyIdentity, "%s starts as a voter without its data, and without onJoin", m.Name())
 	}
 }
 

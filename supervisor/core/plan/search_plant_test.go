@@ -85,6 +85,16 @@ var releasedBugs = []plantedBug{
 		},
 	},
 	{name: "undeleted members join again", scenario: "undelete", violates: propertyRecovery, isBesideOlderNode: true},
+	{
+		name: "an empty member of a recreated set does not join", scenario: "recreated_incomplete", violates: propertyIdentity,
+		act: func(w *world, m *state.Member) (state.Command, bool) {
+			start, isDue := startsUnstarted(w, m)
+			return start, isDue && !w.web().Formed
+		},
+		omits: func(w *world, c state.Command) bool {
+			return state.Kind(c) == "MarkFormed" && w.v.ResumesCluster(w.web())
+		},
+	},
 	{name: "a cancelled leave needs onJoin", scenario: "no_on_join", violates: propertyReport, isBesideOlderNode: true},
 	{
 		name: "a recreated set forgets its other members", scenario: "recreated_smaller", violates: propertyReport,

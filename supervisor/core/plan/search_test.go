@@ -209,6 +209,11 @@ var narrowScenarios = []scenario{
 		commands: []source{undoableDeletions, recreations, drains, confirmations},
 	},
 	{
+		name: "recreated_incomplete", replicas: 3, hooks: allHooks, needsQuorum: true, options: shaped(inParallel), most: bounds{3, 1},
+		commands: []source{undoableDeletions, incompleteRecreations},
+		faults:   []source{oldPlans, lostHosts},
+	},
+	{
 		name: "early_scale_up", replicas: 3, hooks: allHooks, needsQuorum: true,
 		options: shaped(inParallel, onePerNode, unavailable("40%")), most: bounds{3, 0},
 		commands: []source{earlyScaleUps, drains, mistakes},

@@ -246,6 +246,7 @@ func (w *world) supervise(m *state.Member) bool {
 }
 
 func (w *world) launch(m *state.Member) bool {
+	w.checkEmptyVoter(m)
 	w.checkIdentity(m)
 	w.wasDeleted[m.Ordinal] = false
 	if m.Joining && len(w.hooks) > 0 && !slices.Contains(w.hooks, spec.HookOnJoin) { // such a program adds a new member itself

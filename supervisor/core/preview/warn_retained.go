@@ -72,7 +72,7 @@ func (c dataChange) undeletedData(is *state.Set, concerns func(ordinal int) bool
 }
 
 // SecondCluster explains the risk of a new set in which only some members have data.
-const SecondCluster = "only some of the members have data. In a new set, set.formed is false and no onJoin hook runs, so the empty members " +
+const SecondCluster = "only some of the members have data. In a new set, the empty members can start without an onJoin hook, so they " +
 	"may form a SECOND cluster. Create the set with only the members that have data, and then scale it up"
 
 // FormsSecondCluster reports whether a new set's empty members would need their onJoin hook, and could form a quorum without it.

@@ -1,0 +1,64 @@
+package state
+
+import (
+	"slices"
+
+	"supd/supervisor/spec"
+)
+
+// A set that is recreated on retained volumes forms again like a new one, so its members start without their onJoin hook. That is
+// harmless for a member with data. An empty one would bootstrap instead of joining, under a name that its peers' data still lists. It
+// would either found a second cluster, or vote as if it had never acknowledged a write, so that the application loses those writes.
+
+// ResumesCluster reports whether a recreated set must count as formed, because a member with empty volumes is about to start beside
+// the data of an earlier set that had formed. Only a set with an onJoin hook distinguishes such a member from the others.
+func (v *View) ResumesCluster(s *Set) bool {
+	mayJoin := v.DefinesHook(s, spec.HookOnJoin) && s.Spec.Restore == nil
+	if s.Formed || !mayJoin || v.formedEarlier(s) == nil {
+		return false
+	}
+	return slices.ContainsFunc(v.SetMembers(s.Meta.Namespace, s.Meta.Name), func(m *Member) bool { return s.Wants(m.Ordinal) && m.startsEmpty() })
+}
+
+// startsEmpty reports whether m's next start is its first on new volumes.
+func (m *Member) startsEmpty() bool { return m.Fresh || (m.Epoch == 0 && m.VolumesState == VolumesNew) }
+
+// formedEarlier returns the last deleted set of the same name that had formed, if s reuses any of its volumes. Otherwise it returns nil.
+func (v *View) formedEarlier(s *Set) *Set {
+	var last *Deleted
+	for d := range v.Deleted(s.Meta.Namespace, v.Cluster.Now) {
+		hadFormed := d.Set != nil && d.Set.Meta.Name == s.Meta.Name && d.Set.Formed
+		if hadFormed && (last == nil || d.At.After(last.At)) {
+			last = d
+		}
+	}
+	if last == nil || !v.Supports(DefinedDepartures) { // all nodes must apply MarkFormed in the same way
+		return nil
+	}
+
+	for vol := range v.SetVolumes(s.Meta.Namespace, s.Meta.Name) {
+		if s.reuses(vol) && last.Set.defines(vol.Ordinal) && vol.CreatedAt.Before(last.At) {
+			return last.Set
+		}
+	}
+	return nil
+}
+
+// markReturning is called when a set forms. If it was recreated, the members that have yet to start on their data return as after an
+// undelete. They must not wait for their turn, because the onJoin hook of an empty member may need their quorum.
+func (t *tx) markReturning(s *Set) {
+	earlier := t.formedEarlier(s)
+	if earlier == nil {
+		return
+	}
+
+	for _, kept := range slices.Collect(t.SetVolumes(s.Meta.Namespace, s.Meta.Name)) {
+		m := t.Member(kept.Namespace, kept.Set, kept.Ordinal)
+		hasYetToReturn := m == nil || (m.Epoch == 0 && !m.startsEmpty())
+		if hasYetToReturn && s.reuses(kept) && earlier.defines(kept.Ordinal) {
+			vol := *kept
+			vol.Restored = true
+			t.saveVolume(&vol)
+		}
+	}
+}
