@@ -219,8 +219,20 @@ func TestANewSetWarnsIfOnlySomeOfItsClusteredMembersHaveData(t *testing.T) {
 
 	larger.Spec.PodManagementPolicy = spec.OrderedStarted
 	o.wantText(o.refused(o.applying(larger)), "may form a SECOND cluster")
-	larger.Spec.PodManagementPolicy = spec.OrderedReady
+	larger.Spec.Processes[0].Hooks = nil
 	o.wantText(o.run(o.applying(larger)), "may form a SECOND cluster")
+}
+
+func TestANewSetDoesNotWarnIfItsEmptyMembersJoin(t *testing.T) {
+	t.Parallel()
+	o := newOperator(t, webWith(1, "data"))
+	larger := webWith(3, "data")
+	larger.Spec.Processes[0].Hooks = spec.Hooks{spec.HookOnJoin: {Command: []string{"/bin/true"}}}
+	o.run("delete sts web")
+
+	if got := o.run(o.applying(larger)); got != "statefulset/web created\n" {
+		t.Errorf("got %q, want no warning", got)
+	}
 }
 
 func TestAdoptingForeignDataIntoAClusterWarns(t *testing.T) {

@@ -9,12 +9,28 @@ import (
 // A set that is recreated on retained volumes forms again like a new one, so its members start without their onJoin hook. That is
 // harmless for a member with data. An empty one would bootstrap instead of joining, under a name that its peers' data still lists. It
 // would either found a second cluster, or vote as if it had never acknowledged a write, so that the application loses those writes.
+// Such a set therefore counts as formed, and continues as after an undelete, either from its creation or from the loss of a volume.
 
-// ResumesCluster reports whether a recreated set must count as formed, because a member with empty volumes is about to start beside
-// the data of an earlier set that had formed. Only a set with an onJoin hook distinguishes such a member from the others.
+// canResume reports whether s has a way to join a member to existing data. A pending restore requires a set that has not formed.
+func (v *View) canResume(s *Set) bool {
+	return v.DefinesHook(s, spec.HookOnJoin) && s.Spec.Restore == nil
+}
+
+// resumesAtCreation reports whether the new set s must count as formed, because only some of its members can return to the cluster of
+// the deleted set earlier. The others have no data, or their directories exist although they have not joined or have left. Only the
+// flag Restored shows that, so this must be decided before the flags are cleared.
+func (t *tx) resumesAtCreation(s, earlier *Set) bool {
+	if earlier == nil || !earlier.Formed || !t.canResume(s) {
+		return false
+	}
+	returning := len(t.AwaitedReturns(s))
+	return returning > 0 && returning < s.Replicas()
+}
+
+// ResumesCluster reports whether a recreated set must count as formed from now on, because a member with empty volumes is about to
+// start beside the data of an earlier set that had formed.
 func (v *View) ResumesCluster(s *Set) bool {
-	mayJoin := v.DefinesHook(s, spec.HookOnJoin) && s.Spec.Restore == nil
-	if s.Formed || !mayJoin || v.formedEarlier(s) == nil {
+	if s.Formed || !v.canResume(s) || v.formedEarlier(s) == nil {
 		return false
 	}
 	return slices.ContainsFunc(v.SetMembers(s.Meta.Namespace, s.Meta.Name), func(m *Member) bool { return s.Wants(m.Ordinal) && m.startsEmpty() })

@@ -1,6 +1,7 @@
 package plan_test
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -91,15 +92,16 @@ func TestMemberOfARecreatedSetUsesTheBudgetBeforeItStarts(t *testing.T) {
 	}
 }
 
-// recreatedWithout deletes a set with an onJoin hook, releases the volumes of some members, and applies the set again.
-func recreatedWithout(t *testing.T, hasFormed bool, lost ...int) *fixture {
+func joiningInOrder(s *spec.StatefulSetSpec) {
+	withHooks(spec.HookOnJoin)(s)
+	s.PodManagementPolicy = spec.OrderedStarted
+}
+
+// deletedWithOnJoin returns a cluster in which a set of three members with an onJoin hook has been deleted.
+func deletedWithOnJoin(t *testing.T, hasFormed bool) *fixture {
 	t.Helper()
 	b := newFixture(t, "n1", "n2", "n3")
-	options := func(s *spec.StatefulSetSpec) {
-		withHooks(spec.HookOnJoin)(s)
-		s.PodManagementPolicy = spec.OrderedStarted
-	}
-	b.mustSet(3, "a", options)
+	b.mustSet(3, "a", joiningInOrder)
 	for o := range 3 {
 		b.settle()
 		b.report(spec.MemberRunning, o)
@@ -110,35 +112,71 @@ func recreatedWithout(t *testing.T, hasFormed bool, lost ...int) *fixture {
 
 	b.now = b.now.Add(time.Minute)
 	b.deletes(2, 1, 0)
-	for _, o := range lost {
+	b.now = b.now.Add(time.Minute)
+	return b
+}
+
+func (b *fixture) releasesData(ordinals ...int) {
+	b.t.Helper()
+	for _, o := range ordinals {
 		b.do(&state.ReleaseVolume{Namespace: "default", Name: spec.VolumeName("data", "web", o), At: b.now.Add(time.Hour)})
 	}
-	b.now = b.now.Add(time.Minute)
-	b.mustSet(3, "a", options)
+}
+
+func recreatedWithout(t *testing.T, hasFormed bool, lost ...int) *fixture {
+	t.Helper()
+	b := deletedWithOnJoin(t, hasFormed)
+	b.releasesData(lost...)
+	b.mustSet(3, "a", joiningInOrder)
 	b.settle()
 	return b
+}
+
+// onlyJoins checks that one member starts with its onJoin hook, and that the others do not wait for it, because it needs their quorum.
+func (b *fixture) onlyJoins(joiner int) {
+	b.t.Helper()
+	b.settle()
+	if joiner != 0 {
+		b.report(spec.MemberRunning, 0, 3-joiner)
+		b.settle()
+	}
+	for o := range 3 {
+		if m := b.member(o); m.Epoch == 0 || m.Joining != (o == joiner) {
+			b.t.Errorf("web-%d has the epoch %d, and joins: %v. Want all started, and only web-%d to join", o, m.Epoch, m.Joining, joiner)
+		}
+	}
 }
 
 // An empty member that bootstraps under its old name could elect a peer that lacks acknowledged writes.
 func TestEmptyMemberOfARecreatedSetJoinsItsPeers(t *testing.T) {
 	t.Parallel()
 	for lost := range 3 {
-		b := recreatedWithout(t, true, lost)
-		if !b.v.Set("default", "web").Formed {
-			t.Errorf("without the data of web-%d, the set has not formed", lost)
-		}
-
-		// The others start at once, because the hook needs their quorum.
-		for o := range 3 {
-			if o == lost && o != 0 {
-				b.report(spec.MemberRunning, 0, 3-lost)
-				b.settle()
-			}
-			if m := b.member(o); m.Epoch == 0 || m.Joining != (o == lost) {
-				t.Errorf("without the data of web-%d, web-%d has the epoch %d, and joins: %v", lost, o, m.Epoch, m.Joining)
-			}
-		}
+		t.Run(fmt.Sprintf("web-%d is lost before the apply", lost), func(t *testing.T) {
+			recreatedWithout(t, true, lost).onlyJoins(lost)
+		})
+		t.Run(fmt.Sprintf("web-%d is lost after the apply", lost), func(t *testing.T) {
+			b := deletedWithOnJoin(t, true)
+			b.mustSet(3, "a", joiningInOrder)
+			b.releasesData(lost)
+			b.onlyJoins(lost)
+		})
 	}
+}
+
+func TestMemberThatWasJoiningJoinsItsRecreatedSet(t *testing.T) {
+	t.Parallel()
+	b := recreatedWithout(t, true, 0)
+	b.seeVolume(b.v.Volume("default", "data-web-0"), state.VolumeMade, "")
+	b.now = b.now.Add(time.Minute)
+	b.deletes(2, 1)
+	b.see(b.member(0), state.Observation{Epoch: b.member(0).Epoch, Phase: spec.MemberStopped}) // no process has run
+	b.settle()
+	if vol := b.v.Volume("default", "data-web-0"); vol == nil || !vol.Made {
+		t.Fatalf("got the volume %+v, want a retained directory", vol)
+	}
+
+	b.mustSet(3, "a", joiningInOrder)
+	b.onlyJoins(0)
 }
 
 func TestRecreatedSetFormsAgainIfNoMemberHasToJoin(t *testing.T) {
