@@ -188,6 +188,9 @@ func (t *tx) createSet(c *PutSet) *spec.Error {
 	s.Current = s.Revision
 	t.putRevision(s, c.Template)
 	t.requestRevision(s, true, t.entry.Why)
+	if err := t.checkDataIncluded(s, previous); err != nil {
+		return err
+	}
 	t.inheritMembers(s, previous)
 	t.ensureService(s)
 	t.saveSet(s)

@@ -2,8 +2,10 @@ package state
 
 import (
 	"slices"
+	"strings"
 
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // A set that is recreated on retained volumes forms again like a new one, so its members start without their onJoin hook. That is
@@ -11,9 +13,31 @@ import (
 // would either found a second cluster, or vote as if it had never acknowledged a write, so that the application loses those writes.
 // Such a set therefore counts as formed, and continues as after an undelete, either from its creation or from the loss of a volume.
 
-// canResume reports whether s has a way to join a member to existing data. A pending restore requires a set that has not formed.
+// canResume reports whether s has a way to join a member to existing data. A pending restore requires a set that has not formed, and
+// nodes of 0.8.0 would decide otherwise.
 func (v *View) canResume(s *Set) bool {
-	return v.DefinesHook(s, spec.HookOnJoin) && s.Spec.Restore == nil
+	return v.DefinesHook(s, spec.HookOnJoin) && s.Spec.Restore == nil && v.Supports(DefinedDepartures)
+}
+
+// checkDataIncluded refuses a new set that leaves out every member with data, if the deleted set earlier has lost the data of others.
+// The set could not resume that cluster. Its empty members would found a new one, and after a scale-up the others would replace their
+// data with that one's.
+func (t *tx) checkDataIncluded(s, earlier *Set) *spec.Error {
+	if earlier == nil || !earlier.Formed || !t.canResume(s) || len(t.AwaitedReturns(s)) > 0 {
+		return nil
+	}
+
+	before := *earlier
+	before.Deleting = false
+	withData := t.AwaitedReturns(&before)
+	if len(withData) == 0 || len(withData) == before.Replicas() {
+		return nil
+	}
+
+	names := xslices.Map(withData, func(ordinal int) string { return spec.MemberName(s.Meta.Name, ordinal) })
+	return refuse("SecondCluster", "cannot create statefulset %s: it leaves out %s, which alone have the data of the deleted set, "+
+		"so a later scale-up could overwrite that data. Apply the set with its earlier %d replicas. To start anew, release the volumes of those members first",
+		s.Meta.Name, strings.Join(names, ", "), before.Replicas())
 }
 
 // resumesAtCreation reports whether the new set s must count as formed, because only some of its members can return to the cluster of
@@ -48,7 +72,7 @@ func (v *View) formedEarlier(s *Set) *Set {
 			last = d
 		}
 	}
-	if last == nil || !v.Supports(DefinedDepartures) { // all nodes must apply MarkFormed in the same way
+	if last == nil {
 		return nil
 	}
 
@@ -64,7 +88,7 @@ func (v *View) formedEarlier(s *Set) *Set {
 // undelete. They must not wait for their turn, because the onJoin hook of an empty member may need their quorum.
 func (t *tx) markReturning(s *Set) {
 	earlier := t.formedEarlier(s)
-	if earlier == nil {
+	if earlier == nil || !t.canResume(s) {
 		return
 	}
 

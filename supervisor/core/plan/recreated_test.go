@@ -191,3 +191,19 @@ func TestRecreatedSetFormsAgainIfNoMemberHasToJoin(t *testing.T) {
 		}
 	}
 }
+
+// Such a set would forget which members have the data, and a scale-up would make them follow an empty one.
+func TestRecreatedSetCannotLeaveOutAllRemainingData(t *testing.T) {
+	t.Parallel()
+	for replicas := range 2 {
+		b := deletedWithOnJoin(t, true)
+		b.releasesData(0)
+		if err := b.set(replicas, "a", joiningInOrder); err == nil || err.Reason != "SecondCluster" {
+			t.Errorf("got %v for %d replicas, want a refusal", err, replicas)
+		}
+
+		b.releasesData(1, 2)
+		b.mustSet(replicas, "a", joiningInOrder)
+		deletedWithOnJoin(t, true).mustSet(replicas, "a", joiningInOrder)
+	}
+}
