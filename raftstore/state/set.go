@@ -373,11 +373,11 @@ func (c *MarkFormed) apply(t *tx) *spec.Error {
 	t.noteSet(&s)
 	t.markReturning(&s)
 
-	why := "all members are available for the first time"
 	if resumes {
-		why = "the set continues with its retained data, so that members with empty volumes join the others"
+		t.event(c.Namespace, "statefulset/"+c.Name, "Formed", "the set continues with its retained data, so that members with empty volumes join the others")
+		return nil
 	}
-	t.event(c.Namespace, "statefulset/"+c.Name, "Formed", "%s (replicas: %d)", why, s.Replicas())
+	t.event(c.Namespace, "statefulset/"+c.Name, "Formed", "all members are available for the first time (replicas: %d)", s.Replicas())
 	return nil
 }
 

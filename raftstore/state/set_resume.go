@@ -36,7 +36,7 @@ func (t *tx) checkDataIncluded(s, earlier *Set) *spec.Error {
 
 	names := xslices.Map(withData, func(ordinal int) string { return spec.MemberName(s.Meta.Name, ordinal) })
 	return refuse("SecondCluster", "cannot create statefulset %s: it leaves out %s, which alone have the data of the deleted set, "+
-		"so a later scale-up could overwrite that data. Apply the set with its earlier %d replicas. To start anew, release the volumes of those members first",
+		"so a later scale-up could overwrite that data. Apply the set with its earlier %d replicas. To start without that data, release the volumes of those members first",
 		s.Meta.Name, strings.Join(names, ", "), before.Replicas())
 }
 
