@@ -626,7 +626,7 @@ var reasons = []Reason{
 	{
 		spec.ReasonHookRunning,
 		patient,
-		"a drain, a move or a rollout does not interrupt a requested hook that is within its timeout",
+		"a drain, a move or a rollout does not interrupt a requested hook that is within its timeout, and a removal waits for another member's onLeave hook",
 		"the operation continues when the hook has ended",
 		"supctl logs {hookLog}",
 	},
