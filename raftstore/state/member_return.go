@@ -123,7 +123,7 @@ func (t *tx) endReturn(s *Set, ordinal int) {
 	}
 }
 
-// unmarkIncomplete is called when a set is undeleted or recreated. If one of a member's volumes was released or abandoned while the set was
+// unmarkIncomplete is called when a set is undeleted. If one of a member's volumes was released or abandoned while the set was
 // deleted, that member no longer has all of its data, and cannot resume as it was. It therefore stops counting as returning, and
 // joins like a new member.
 func (t *tx) unmarkIncomplete(s *Set) {
@@ -180,11 +180,6 @@ func (t *tx) inheritMembers(s, earlier *Set) {
 			t.dropFinishedLeavers(s)
 		}
 		t.noteLeftOut(s, earlier)
-		t.unmarkIncomplete(s)
-		s.Formed = t.resumesAtCreation(s, earlier)
-	}
-	if s.Formed {
-		return
 	}
 
 	// Unlike an undeleted set, a new one starts its members in order, as in Kubernetes. So none of them counts as returning.

@@ -188,10 +188,16 @@ func (t *tx) createSet(c *PutSet) *spec.Error {
 	s.Current = s.Revision
 	t.putRevision(s, c.Template)
 	t.requestRevision(s, true, t.entry.Why)
-	if err := t.checkDataIncluded(s, previous); err != nil {
+
+	t.markInherited(s, previous)
+	if err := t.checkDataIncluded(s); err != nil {
 		return err
 	}
 	t.inheritMembers(s, previous)
+	if t.ResumesCluster(s) {
+		t.form(s)
+	}
+
 	t.ensureService(s)
 	t.saveSet(s)
 	t.created = true
@@ -369,9 +375,8 @@ func (c *MarkFormed) apply(t *tx) *spec.Error {
 		}
 	}
 	s := *old
-	s.Formed = true
+	t.form(&s)
 	t.noteSet(&s)
-	t.markReturning(&s)
 
 	if resumes {
 		t.event(c.Namespace, "statefulset/"+c.Name, "Formed", "the set continues with its retained data, so that members with empty volumes join the others")

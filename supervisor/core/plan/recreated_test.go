@@ -150,16 +150,52 @@ func (b *fixture) onlyJoins(joiner int) {
 // An empty member that bootstraps under its old name could elect a peer that lacks acknowledged writes.
 func TestEmptyMemberOfARecreatedSetJoinsItsPeers(t *testing.T) {
 	t.Parallel()
-	for lost := range 3 {
-		t.Run(fmt.Sprintf("web-%d is lost before the apply", lost), func(t *testing.T) {
-			recreatedWithout(t, true, lost).onlyJoins(lost)
-		})
-		t.Run(fmt.Sprintf("web-%d is lost after the apply", lost), func(t *testing.T) {
+	expire := func(b *fixture) { b.now = b.now.Add(state.DefinitionKeep + time.Hour) }
+	deleteAgain := func(b *fixture) {
+		b.mustSet(3, "a", joiningInOrder)
+		b.deletes()
+	}
+
+	for name, c := range map[string]struct {
+		meanwhile  []func(*fixture)
+		definition func(*spec.StatefulSetSpec)
+	}{
+		"at once":                       {definition: joiningInOrder},
+		"after the definition expired":  {definition: joiningInOrder, meanwhile: []func(*fixture){expire}},
+		"for the second time":           {definition: joiningInOrder, meanwhile: []func(*fixture){deleteAgain}},
+		"for the second time, and late": {definition: joiningInOrder, meanwhile: []func(*fixture){deleteAgain, expire}},
+		"with a restore block": {definition: func(s *spec.StatefulSetSpec) {
+			joiningInOrder(s)
+			s.Restore = &spec.RestoreSpec{From: "file:///srv/archive"}
+		}},
+		"with another volume": {definition: func(s *spec.StatefulSetSpec) {
+			joiningInOrder(s)
+			s.Volumes = append(s.Volumes, spec.VolumeSpec{Name: "logs"})
+		}},
+	} {
+		deleted := func(t *testing.T) *fixture {
+			t.Helper()
 			b := deletedWithOnJoin(t, true)
-			b.mustSet(3, "a", joiningInOrder)
-			b.releasesData(lost)
-			b.onlyJoins(lost)
-		})
+			for _, step := range c.meanwhile {
+				step(b)
+			}
+			return b
+		}
+
+		for lost := range 3 {
+			t.Run(fmt.Sprintf("%s/web-%d is lost before the apply", name, lost), func(t *testing.T) {
+				b := deleted(t)
+				b.releasesData(lost)
+				b.mustSet(3, "a", c.definition)
+				b.onlyJoins(lost)
+			})
+			t.Run(fmt.Sprintf("%s/web-%d is lost after the apply", name, lost), func(t *testing.T) {
+				b := deleted(t)
+				b.mustSet(3, "a", c.definition)
+				b.releasesData(lost)
+				b.onlyJoins(lost)
+			})
+		}
 	}
 }
 

@@ -140,13 +140,15 @@ func scales(w *world) (events []event) {
 // releases also tries the volumes that are in use, which Apply must refuse.
 func releases(w *world) (events []event) {
 	for vol := range w.v.Volumes("") {
-		events = append(events, event{"supctl volume release " + vol.Name(), func(w *world) {
-			if w.submit(&state.ReleaseVolume{Namespace: "default", Name: vol.Name(), At: w.now.Add(time.Minute)}) {
-				w.noteRelease(vol)
-			}
-		}})
+		events = append(events, event{"supctl volume release " + vol.Name(), func(w *world) { w.releaseVolume(vol) }})
 	}
 	return events
+}
+
+func (w *world) releaseVolume(vol *state.Volume) {
+	if w.submit(&state.ReleaseVolume{Namespace: "default", Name: vol.Name(), At: w.now.Add(time.Minute)}) {
+		w.noteRelease(vol)
+	}
 }
 
 // The faults.

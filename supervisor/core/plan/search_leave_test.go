@@ -85,19 +85,10 @@ func incompleteRecreations(w *world) []event {
 		return nil
 	}
 
-	release := func(w *world) {
-		if w.submit(&state.ReleaseVolume{Namespace: "default", Name: vol.Name(), At: w.now.Add(time.Minute)}) {
-			w.noteRelease(vol)
-		}
-	}
-	apply := func(w *world) {
-		again := w.definitionOf(original, w.replicas)
-		again.UID += strconv.FormatUint(w.v.Index, 10) // otherwise its deletion would replace the earlier deleted definition
-		w.submit(again)
-	}
+	apply := func(w *world) { w.submit(w.definitionOf(original, w.replicas)) }
 	return []event{
-		{"supctl volume release data-web-0, and supctl apply", func(w *world) { release(w); apply(w) }},
-		{"supctl apply, and supctl volume release data-web-0", func(w *world) { apply(w); release(w) }},
+		{"supctl volume release data-web-0, and supctl apply", func(w *world) { w.releaseVolume(vol); apply(w) }},
+		{"supctl apply, and supctl volume release data-web-0", func(w *world) { apply(w); w.releaseVolume(vol) }},
 	}
 }
 

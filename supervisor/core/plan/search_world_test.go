@@ -341,7 +341,7 @@ func (w *world) key() uint64 {
 	f.words(w.waitingDrains()...)
 	var volumes []string
 	for vol := range w.v.Volumes("") {
-		volumes = append(volumes, strconv.Itoa(vol.Ordinal)+vol.Node+vol.Phase+fmt.Sprint(vol.Trashed, vol.Emptying, vol.Restored))
+		volumes = append(volumes, strconv.Itoa(vol.Ordinal)+vol.Node+vol.Phase+fmt.Sprint(vol.Trashed, vol.Emptying, vol.Restored, vol.Inherited))
 	}
 	slices.Sort(volumes)
 	f.words(volumes...)
