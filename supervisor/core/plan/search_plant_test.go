@@ -9,6 +9,7 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/core/ideal"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 	"supd/supervisor/test/waittest"
 )
 
@@ -17,7 +18,8 @@ type plantedBug struct {
 	name, scenario string
 	violates       property
 	act            func(*world, *state.Member) (_ state.Command, applies bool)
-	omits          func(*world, state.Command) bool // the planned commands that it drops, if any
+	omits          func(*world, state.Command) bool          // the planned commands that it drops, if any
+	replaces       func(*world, state.Command) state.Command // what it sends for each planned command, if anything else
 	// isBesideOlderNode brings back the rules that Apply had in 0.8.0.
 	isBesideOlderNode bool
 }
@@ -85,16 +87,7 @@ var releasedBugs = []plantedBug{
 		},
 	},
 	{name: "undeleted members join again", scenario: "undelete", violates: propertyRecovery, isBesideOlderNode: true},
-	{
-		name: "an empty member of a recreated set does not join", scenario: "recreated_incomplete", violates: propertyIdentity,
-		act: func(w *world, m *state.Member) (state.Command, bool) {
-			start, isDue := startsUnstarted(w, m)
-			return start, isDue && !w.web().Formed
-		},
-		omits: func(w *world, c state.Command) bool {
-			return state.Kind(c) == "MarkFormed" && w.v.ResumesCluster(w.web())
-		},
-	},
+	{name: "an empty member of a recreated set does not join", scenario: "recreated_incomplete", violates: propertyIdentity, replaces: formsAnew},
 	{name: "a cancelled leave needs onJoin", scenario: "no_on_join", violates: propertyReport, isBesideOlderNode: true},
 	{
 		name: "a recreated set forgets its other members", scenario: "recreated_smaller", violates: propertyReport,
@@ -170,8 +163,29 @@ func startsUnstarted(w *world, m *state.Member) (state.Command, bool) {
 	return start, m.Desired == state.DesiredReserved && w.hosts[hostOf(m.Node)] == hostUp
 }
 
+// formsAnew starts the first member of a recreated set where the planner would resume the earlier cluster.
+func formsAnew(w *world, c state.Command) state.Command {
+	s := w.web()
+	first := w.member(0)
+	hasStarted := first != nil && first.Epoch > 0
+	if state.Kind(c) != "MarkFormed" || !w.v.ResumesCluster(s) || hasStarted {
+		return c
+	}
+	if first != nil {
+		start, _ := startsUnstarted(w, first)
+		return start
+	}
+
+	id := w.v.Identity("default", "web", 0)
+	slot := state.Slot{UID: "anew", Node: id.Node, IP: id.IP, Ports: id.Ports, VolumeUIDs: map[string]string{"data": "empty"}}
+	return &state.Reserve{Namespace: "default", Set: "web", IfGeneration: s.Meta.Generation, Slots: []state.Slot{slot}, Aside: true}
+}
+
 func (b plantedBug) alter(w *world, planned []state.Command) []state.Command {
 	planned = slices.DeleteFunc(planned, func(c state.Command) bool { return b.omits != nil && b.omits(w, c) })
+	if b.replaces != nil {
+		planned = xslices.Map(planned, func(c state.Command) state.Command { return b.replaces(w, c) })
+	}
 	if len(planned) > 0 || b.act == nil {
 		return planned
 	}
