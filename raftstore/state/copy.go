@@ -205,7 +205,7 @@ func (t *tx) beginCopy(source *Volume, node string, c Copy, snapshot *Snapshot) 
 	v.Added = source.Added
 	// A move does not change whether the member's application still lists it (see View.IsReturning).
 	v.Restored = source.Restored && c.Purpose == ForMove && t.Supports(DefinedDepartures)
-	v.Inherited = source.Inherited && c.Purpose == ForMove
+	v.Inherited = t.copyInherits(source, c.Purpose)
 	v.MemberPath = t.pathOfCopy(source, c.Purpose)
 	t.moveVolume(v, spec.VolumeCopying)
 	return nil

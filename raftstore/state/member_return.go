@@ -15,7 +15,11 @@ import (
 // application. Such a member starts as it would after a stop: without waiting for its turn, and without running onJoin. Both
 // could wait for a quorum that cannot form without m.
 func (v *View) IsReturning(m *Member) bool {
-	return m.Epoch == 0 && slices.ContainsFunc(v.MemberVolumes(m.Namespace, m.Set, m.Ordinal), func(vol *Volume) bool { return vol.Restored })
+	return m.Epoch == 0 && v.hasRestoredData(m)
+}
+
+func (v *View) hasRestoredData(m *Member) bool {
+	return slices.ContainsFunc(v.MemberVolumes(m.Namespace, m.Set, m.Ordinal), func(vol *Volume) bool { return vol.Restored })
 }
 
 // AwaitedReturns lists the desired ordinals of s that will return with their data after an undelete or a restore, but have no

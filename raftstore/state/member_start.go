@@ -101,6 +101,8 @@ func (t *tx) newEpoch(c *StartMember, held bool) *spec.Error {
 		return refuse(spec.ReasonStillRunning, "member %s may still be running with epoch %d", old.Name(), old.Epoch)
 	case t.unbound(s, old, c.Revision) != nil:
 		return t.unbound(s, old, c.Revision)
+	case s.Wants(c.Ordinal) && t.DataLeftOut(s) != "":
+		return refuse(spec.ReasonSecondCluster, "member %s cannot start: %s", old.Name(), t.DataLeftOut(s))
 	case t.AbandonedVolume(s, old) != "":
 		return refuse(spec.ReasonVolumeMissing, "member %s cannot start until its abandoned volume %s has been replaced",
 			old.Name(), t.AbandonedVolume(s, old))

@@ -190,8 +190,8 @@ func (t *tx) createSet(c *PutSet) *spec.Error {
 	t.requestRevision(s, true, t.entry.Why)
 
 	t.markInherited(s, previous)
-	if err := t.checkDataIncluded(s); err != nil {
-		return err
+	if why := t.DataLeftOut(s); why != "" {
+		return refuse(spec.ReasonSecondCluster, "cannot create statefulset %s: %s", c.Name, why)
 	}
 	t.inheritMembers(s, previous)
 	if t.ResumesCluster(s) {

@@ -13,7 +13,9 @@ import (
 // would either found a second cluster, or vote as if it had never acknowledged a write, so that the application loses those writes.
 //
 // The volumes with the data of the earlier cluster therefore have the flag Inherited until the set has formed. As soon as only some
-// desired members have such data, the set counts as formed, and continues as after an undelete.
+// desired members have such data, the set counts as formed, and continues as after an undelete. While none has it, none starts.
+//
+// A snapshot, and a volume that was released or abandoned, keep the flag, because their data can come back later.
 
 // markInherited is called when a set is created, and flags the volumes of the earlier cluster's members. earlier is the deleted set.
 // If it is nil because its definition has expired, the set is assumed to have formed. The opposite error could lose writes.
@@ -23,7 +25,8 @@ func (t *tx) markInherited(s, earlier *Set) {
 		return
 	}
 
-	volumes := t.claimedVolumes(s.Meta.Namespace, s.Meta.Name)
+	isCopy := func(vol *Volume) bool { return vol.Snapshot != nil || vol.Copy != nil }
+	volumes := slices.DeleteFunc(slices.Collect(t.SetVolumes(s.Meta.Namespace, s.Meta.Name)), isCopy)
 	hasFlags := slices.ContainsFunc(volumes, func(vol *Volume) bool { return vol.Restored })
 	for _, old := range volumes {
 		vol := *old
@@ -72,29 +75,28 @@ func (v *View) ResumesCluster(s *Set) bool {
 	return withData > 0 && withData < s.Replicas()
 }
 
-// checkDataIncluded refuses a new set whose ordinals end below all members with data. The set could not resume their cluster. Its
-// empty members would found a new one, and after a scale-up the others would replace their data with that one's.
-func (t *tx) checkDataIncluded(s *Set) *spec.Error {
-	reachable := xslices.Filter(t.heirs(s), func(ordinal int) bool { return ordinal >= s.Start() })
-	if len(reachable) == 0 || !t.DefinesHook(s, spec.HookOnJoin) {
-		return nil
+// DataLeftOut explains why no desired member of a recreated set may start, or returns "". If the set leaves out all members with data,
+// its empty ones would found a new cluster. The others would later join that one, and replace their data.
+func (v *View) DataLeftOut(s *Set) string {
+	if s.Formed || s.Replicas() == 0 || !v.DefinesHook(s, spec.HookOnJoin) {
+		return ""
 	}
-	if first := reachable[0]; first == s.Start() || s.Wants(first) {
-		return nil
+	heirs := v.heirs(s)
+	if len(heirs) == 0 || slices.ContainsFunc(heirs, s.Wants) {
+		return ""
 	}
 
-	names := xslices.Map(reachable, func(ordinal int) string { return spec.MemberName(s.Meta.Name, ordinal) })
-	return refuse("SecondCluster", "cannot create statefulset %s: it leaves out %s, which alone have the data of the deleted set, "+
-		"so a later scale-up could overwrite that data. Apply the set with %d replicas. To start without that data, release the volumes of those members first",
-		s.Meta.Name, strings.Join(names, ", "), slices.Max(reachable)-s.Start()+1)
+	names := xslices.Map(heirs, func(ordinal int) string { return spec.MemberName(s.Meta.Name, ordinal) })
+	return "the set leaves out all members with the deleted set's data (" + strings.Join(names, ", ") + "), so including them later could overwrite that data. " +
+		"Change replicas or ordinals to include them. To start without that data, release their volumes"
 }
 
-// form records that s has formed, which ends the flag Inherited. The members that have yet to start on such data return as after an
-// undelete. They must not wait for their turn, because the onJoin hook of an empty member may need their quorum.
+// form records that s has formed, which ends the flag Inherited on its members' volumes. The members that have yet to start on such
+// data return as after an undelete. They must not wait for their turn, because the onJoin hook of an empty member may need their quorum.
 func (t *tx) form(s *Set) {
 	s.Formed = true
 	heirs := xslices.Filter(t.heirs(s), s.Wants)
-	for _, old := range slices.Collect(t.SetVolumes(s.Meta.Namespace, s.Meta.Name)) {
+	for _, old := range t.claimedVolumes(s.Meta.Namespace, s.Meta.Name) {
 		if !old.Inherited {
 			continue
 		}
@@ -105,5 +107,22 @@ func (t *tx) form(s *Set) {
 			vol.Restored = true
 		}
 		t.saveVolume(&vol)
+	}
+}
+
+// copyInherits reports whether a copy of source gets the flag Inherited. A snapshot gets it if the member belongs to a formed cluster.
+func (t *tx) copyInherits(source *Volume, purpose CopyPurpose) bool {
+	if source.Inherited || purpose != ForSnapshot || !t.Supports(DefinedDepartures) {
+		return source.Inherited
+	}
+	s, m := t.Set(source.Namespace, source.Set), t.Member(source.Namespace, source.Set, source.Ordinal)
+	return s != nil && s.Formed && m != nil && t.mayReturn(s, m)
+}
+
+// regainData is called before an adoption or a restore gives vol to its member. If that brings back the member's data in a formed set,
+// the member no longer has to join. Its onJoin hook could otherwise wait for a quorum that needs this data.
+func (t *tx) regainData(vol *Volume) {
+	if s := t.Set(vol.Namespace, vol.Set); vol.Inherited && s != nil && s.Formed {
+		vol.Inherited, vol.Restored = false, true
 	}
 }

@@ -66,8 +66,8 @@ type Volume struct {
 	// Restored means that a restore or the deletion of its set has removed the member, which the application still lists
 	// (see View.IsReturning).
 	Restored bool `json:"restored,omitempty"`
-	// Inherited means that the volume has a member's data from a deleted set's cluster, and that the set which was created in its
-	// place has not formed yet (see View.ResumesCluster).
+	// Inherited means that the volume has a member's data from a cluster that had formed, and that no formed set has used it since
+	// (see set_resume.go).
 	Inherited bool `json:"inherited,omitempty"`
 	// Unfilled means that the volume was created for a restore from an archive, and that no member has had a database since.
 	Unfilled bool `json:"unfilled,omitempty"`

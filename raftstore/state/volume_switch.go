@@ -38,6 +38,7 @@ func (t *tx) makeCurrent(v *Volume, phase string, cause switchCause) {
 		t.deleteVolume(v)
 		v.Aside, v.Taken = false, false
 	}
+	t.regainData(v)
 
 	switch cause {
 	case outdated, switched:

@@ -225,7 +225,7 @@ func (s *Server) checkAll(r *http.Request, before *state.View, puts []*put, plan
 			err = s.refuseOldVersions(r, after, p.entry.Cmd)
 		}
 		if cmd, isSet := p.entry.Cmd.(*state.PutSet); err == nil && isSet && preview.FormsSecondCluster(after, cmd) {
-			err = refused("SecondCluster", "cannot create statefulset %s: %s", cmd.Name, preview.SecondCluster)
+			err = refused(spec.ReasonSecondCluster, "cannot create statefulset %s: %s", cmd.Name, preview.SecondCluster)
 		}
 		needsTrial := len(puts) > 1 || flag(r, "dryRun") || p.forwards() // the log itself checks any other single write
 		if err == nil && p.entry.Cmd != nil && needsTrial {

@@ -128,6 +128,7 @@ const (
 	ReasonVolumeAbandoned   = "VolumeAbandoned"
 	ReasonVolumeDamaged     = "VolumeDamaged"
 	ReasonVolumeDropped     = "VolumeDropped"
+	ReasonSecondCluster     = "SecondCluster"
 	ReasonVolumeElsewhere   = "VolumeElsewhere"
 	ReasonOldVolumeWritten  = "OldVolumeWritten"
 	ReasonMixedCopy         = "MixedCopy"

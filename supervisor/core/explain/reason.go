@@ -350,6 +350,13 @@ var reasons = []Reason{
 		"supctl rollout history {set}",
 	},
 	{
+		spec.ReasonSecondCluster,
+		lasting,
+		"the set was recreated on retained volumes, and includes none of the members that have data, so its members would found a second cluster",
+		"the member starts after you change replicas or ordinals to include a member with data, or release the volumes of those members",
+		"supctl get volumes",
+	},
+	{
 		spec.ReasonNameTaken,
 		lasting,
 		"the name of the member's volume is already in use, and volume names must be unique",

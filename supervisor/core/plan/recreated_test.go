@@ -3,6 +3,7 @@ package plan_test
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -228,18 +229,93 @@ func TestRecreatedSetFormsAgainIfNoMemberHasToJoin(t *testing.T) {
 	}
 }
 
-// Such a set would forget which members have the data, and a scale-up would make them follow an empty one.
+// The empty members of such a set would found a cluster, and the others would later replace their data with that one's.
 func TestRecreatedSetCannotLeaveOutAllRemainingData(t *testing.T) {
 	t.Parallel()
-	for replicas := range 2 {
-		b := deletedWithOnJoin(t, true)
-		b.releasesData(0)
-		if err := b.set(replicas, "a", joiningInOrder); err == nil || err.Reason != "SecondCluster" {
-			t.Errorf("got %v for %d replicas, want a refusal", err, replicas)
-		}
+	fromThree := func(s *spec.StatefulSetSpec) { joiningInOrder(s); s.Ordinals = &spec.Ordinals{Start: 3} }
+	for name, definition := range map[string]func(*spec.StatefulSetSpec){"below": joiningInOrder, "above": fromThree} {
+		t.Run(name+", at once", func(t *testing.T) {
+			b := deletedWithOnJoin(t, true)
+			b.releasesData(0)
+			if err := b.set(1, "a", definition); err == nil || err.Reason != spec.ReasonSecondCluster {
+				t.Errorf("got %v, want a refusal", err)
+			}
 
-		b.releasesData(1, 2)
-		b.mustSet(replicas, "a", joiningInOrder)
-		deletedWithOnJoin(t, true).mustSet(replicas, "a", joiningInOrder)
+			b.releasesData(1, 2)
+			b.mustSet(1, "a", definition)
+		})
+
+		t.Run(name+", after a scale-up", func(t *testing.T) {
+			b := deletedWithOnJoin(t, true)
+			b.mustSet(0, "a", definition)
+			b.releasesData(0)
+			b.scale(1)
+			b.settle()
+			first := b.v.SetMembers("default", "web")[0]
+			if first.Epoch != 0 || !strings.Contains(b.waits(), spec.ReasonSecondCluster) {
+				t.Fatalf("%s has the epoch %d, want it to wait; waits: %s", first.Name(), first.Epoch, b.waits())
+			}
+
+			b.mustSet(4, "a", joiningInOrder)
+			b.onlyJoins(0)
+		})
 	}
+
+	deletedWithOnJoin(t, true).mustSet(1, "a", joiningInOrder)
+}
+
+// noneJoins checks that all members start without their onJoin hook, and without waiting for each other.
+func (b *fixture) noneJoins() {
+	b.t.Helper()
+	b.settle()
+	for _, m := range b.v.SetMembers("default", "web") {
+		if m.Desired != state.DesiredRun || m.Joining {
+			b.t.Errorf("%s is desired to %s, and joins: %v. Want it to start on its data; waits: %s", m.Name(), m.Desired, m.Joining, b.waits())
+		}
+	}
+}
+
+// The onJoin hook needs a quorum, which cannot form while two of three members wait to join.
+func TestMemberThatAdoptsItsDataNoLongerJoins(t *testing.T) {
+	t.Parallel()
+	b := recreatedWithout(t, true, 0, 1)
+	b.seeVolume(b.v.Volume("default", "data-web-0"), state.VolumeMade, "")
+	for o := range 2 {
+		released := b.v.Aside("default", spec.VolumeName("data", "web", o))[0]
+		b.do(&state.UndoRelease{Namespace: "default", Name: released.Name()})
+		b.seeVolume(b.v.Volume("default", released.Name()), state.VolumeRestored, "")
+		b.do(adopt(released.Name()))
+	}
+	b.see(b.member(0), state.Observation{Epoch: b.member(0).Epoch, Phase: spec.MemberStopped}) // no process has run
+	b.noneJoins()
+}
+
+func TestMemberThatIsRestoredFromASnapshotNoLongerJoins(t *testing.T) {
+	t.Parallel()
+	b := deletedWithOnJoin(t, true)
+	b.mustSet(3, "a", joiningInOrder)
+	b.followPlans()
+	b.stopAll()
+	b.do(b.snapshotOf("before"))
+	b.finishCopiesOf(0, 1, 2)
+	b.deletes()
+
+	b.releasesData(0, 1)
+	b.mustSet(3, "a", joiningInOrder)
+	b.settle()
+	b.do(stopOf("web", "web-0", "web-1", "web-2"))
+	for range 2 {
+		b.settle()
+		for _, m := range b.v.SetMembers("default", "web") {
+			if m.Epoch > 0 {
+				b.see(m, state.Observation{Epoch: m.Epoch, Phase: spec.MemberStopped}) // no process has run
+			}
+		}
+	}
+
+	b.do(b.restoreOf("before"))
+	b.finishCopiesOf(0, 1, 2)
+	b.expect("SwitchVolumes")
+	b.do(startOf("web"))
+	b.noneJoins()
 }

@@ -123,6 +123,11 @@ func (p *planner) startOf(w *setPlan, m *state.Member) *state.StartMember {
 		return nil
 	}
 
+	if why := p.view.DataLeftOut(w.set); why != "" && w.set.Wants(m.Ordinal) {
+		p.waitBecause(w.set, m.Name(), spec.ReasonSecondCluster, "%s", why)
+		return nil
+	}
+
 	if p.lacksAddress(w, m) {
 		return nil
 	}
@@ -211,7 +216,7 @@ func (p *planner) returningOrdinals(w *setPlan) (ordinals []int) {
 		ordinals = p.view.AwaitedReturns(w.set)
 	}
 	for _, m := range w.wanted {
-		if m.VolumesState == state.VolumesReturned && p.view.IsReturning(m) {
+		if p.view.IsReturning(m) {
 			ordinals = append(ordinals, m.Ordinal)
 		}
 	}
