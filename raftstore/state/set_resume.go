@@ -86,9 +86,40 @@ func (v *View) DataLeftOut(s *Set) string {
 		return ""
 	}
 
-	names := xslices.Map(heirs, func(ordinal int) string { return spec.MemberName(s.Meta.Name, ordinal) })
-	return "the set leaves out all members with the deleted set's data (" + strings.Join(names, ", ") + "), so including them later could overwrite that data. " +
+	return "the set leaves out all members with the deleted set's data (" + s.memberNames(heirs) + "), so including them later could overwrite that data. " +
 		"Change replicas or ordinals to include them. To start without that data, release their volumes"
+}
+
+// checkDataKept refuses a scale-down from old to s that removes all members with data, and keeps only some that have yet to join them.
+// Those would found a new cluster, as in DataLeftOut. This can happen only if all kept members are accepted as lost, because the
+// removals wait for any other to become healthy.
+func (t *tx) checkDataKept(old, s *Set, accept []string) *spec.Error {
+	if !old.Formed || s.Replicas() == 0 || !t.DefinesHook(old, spec.HookOnJoin) || !t.Supports(DefinedDepartures) {
+		return nil
+	}
+	for ordinal := s.Start(); s.Wants(ordinal); ordinal++ {
+		if !slices.Contains(accept, spec.MemberName(s.Meta.Name, ordinal)) {
+			return nil
+		}
+	}
+
+	withData := t.AwaitedReturns(old)
+	for _, m := range t.SetMembers(old.Meta.Namespace, old.Meta.Name) {
+		if t.HasVolumes(old, m.Ordinal) && t.HasPosition(old, m) && !t.stillJoins(m, m.Revision) {
+			withData = append(withData, m.Ordinal)
+		}
+	}
+	if !slices.ContainsFunc(withData, old.Wants) || slices.ContainsFunc(withData, s.Wants) {
+		return nil
+	}
+
+	slices.Sort(withData)
+	return refuse(spec.ReasonSecondCluster, "cannot scale down statefulset %s: it would lose all members that have data (%s), and the others have yet to join them. "+
+		"Keep one with data. To start without that data, scale the set to 0 and release their volumes", s.Meta.Name, s.memberNames(withData))
+}
+
+func (s *Set) memberNames(ordinals []int) string {
+	return strings.Join(xslices.Map(ordinals, func(ordinal int) string { return spec.MemberName(s.Meta.Name, ordinal) }), ", ")
 }
 
 // form records that s has formed, which ends the flag Inherited on its members' volumes. The members that have yet to start on such

@@ -116,6 +116,9 @@ func (t *tx) resize(old, s *Set, accept, silent []string) *spec.Error {
 		if err := t.checkScaleDown(old, s.Replicas(), named, silent, "cannot scale down"); err != nil {
 			return err
 		}
+		if err := t.checkDataKept(old, s, named); err != nil {
+			return err
+		}
 		s.AcceptLost = named
 	}
 

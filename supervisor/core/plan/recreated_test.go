@@ -319,3 +319,29 @@ func TestMemberThatIsRestoredFromASnapshotNoLongerJoins(t *testing.T) {
 	b.do(startOf("web"))
 	b.noneJoins()
 }
+
+// A bootstrapping member skips its onJoin hook while it has no peer that has run.
+func TestEmptyMemberDoesNotBootstrapWhileItsPeersAwaitTheirNodes(t *testing.T) {
+	t.Parallel()
+	b := deletedWithOnJoin(t, true)
+	b.releasesData(0)
+	for o := 1; o < 3; o++ {
+		b.do(&state.DrainNode{Name: b.v.Volume("default", spec.VolumeName("data", "web", o)).Node})
+	}
+
+	b.mustSet(3, "a", joiningInOrder)
+	b.settle()
+	if m := b.member(0); m.Epoch == 0 || m.Bootstrap {
+		t.Errorf("web-0 has the epoch %d, and bootstraps: %v. Want it to start, and to join", m.Epoch, m.Bootstrap)
+	}
+}
+
+func TestScaleDownCannotKeepOnlyEmptyMembers(t *testing.T) {
+	t.Parallel()
+	b := recreatedWithout(t, true, 0)
+	down := &state.ScaleSet{Namespace: "default", Name: "web", Replicas: 1, AcceptUnhealthy: []string{"web-0", "web-1", "web-2"}}
+	b.refusesWith(down, "all members that have data (web-1, web-2)")
+
+	down.Replicas = 2
+	b.do(down)
+}

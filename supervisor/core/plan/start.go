@@ -173,13 +173,7 @@ func (p *planner) unbound(w *setPlan, m *state.Member) (revision, why string) {
 // In a formed set with a position hook, startCold chooses the member instead, once any member has run.
 func (p *planner) bootstraps(w *setPlan, m *state.Member) bool {
 	if w.first == nil {
-		w.first = new(w.set.Start())
-		if i := slices.IndexFunc(w.wanted, func(o *state.Member) bool { return p.view.HasPosition(w.set, o) }); i >= 0 {
-			*w.first = w.wanted[i].Ordinal
-		}
-		if len(w.returning) > 0 {
-			*w.first = min(*w.first, w.returning[0])
-		}
+		w.first = new(p.lowestWithData(w))
 	}
 	if m.Ordinal != *w.first {
 		return false
@@ -193,6 +187,24 @@ func (p *planner) bootstraps(w *setPlan, m *state.Member) bool {
 		mayBeRunning := other.Epoch != 0 && !other.MayStart() && !removed
 		return other.Ordinal != m.Ordinal && mayBeRunning
 	})
+}
+
+// lowestWithData returns the lowest desired ordinal that has data, or else the lowest of all. A member that has begun to join while
+// others have yet to return does not count, because its volumes may still be empty.
+func (p *planner) lowestWithData(w *setPlan) int {
+	ordinals := slices.Clone(w.returning)
+	for _, m := range w.wanted {
+		mayBeEmpty := m.Joining && len(w.returning) > 0
+		if p.view.HasPosition(w.set, m) && !mayBeEmpty {
+			ordinals = append(ordinals, m.Ordinal)
+			break
+		}
+	}
+
+	if len(ordinals) == 0 {
+		return w.set.Start()
+	}
+	return slices.Min(ordinals)
 }
 
 // countAbsent finds the desired ordinals that have not started yet, but whose data comes from an undelete, a restore or an earlier set
