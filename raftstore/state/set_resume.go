@@ -92,30 +92,38 @@ func (v *View) DataLeftOut(s *Set) string {
 
 // checkDataKept refuses a scale-down from old to s that removes all members with data, and keeps only some that have yet to join them.
 // Those would found a new cluster, as in DataLeftOut. This can happen only if all kept members are accepted as lost, because the
-// removals wait for any other to become healthy.
+// removals wait for any other to become healthy. A scale-down to 0 keeps the lowest ordinal in this sense, because that member leaves
+// last, and founds the cluster at the next scale-up.
 func (t *tx) checkDataKept(old, s *Set, accept []string) *spec.Error {
-	if !old.Formed || s.Replicas() == 0 || !t.DefinesHook(old, spec.HookOnJoin) || !t.Supports(DefinedDepartures) {
+	if !old.Formed || !t.DefinesHook(old, spec.HookOnJoin) || !t.Supports(DefinedDepartures) {
 		return nil
 	}
-	for ordinal := s.Start(); s.Wants(ordinal); ordinal++ {
-		if !slices.Contains(accept, spec.MemberName(s.Meta.Name, ordinal)) {
+
+	withData := t.ordinalsWithData(old)
+	if !slices.ContainsFunc(withData, old.Wants) {
+		return nil
+	}
+	for i := range max(s.Replicas(), 1) {
+		kept := s.Start() + i
+		if slices.Contains(withData, kept) || !slices.Contains(accept, spec.MemberName(s.Meta.Name, kept)) {
 			return nil
 		}
 	}
+	return refuse(spec.ReasonSecondCluster, "cannot scale down statefulset %s: %s has yet to join the members that have data (%s), and would later start without it. "+
+		"Keep a member with data, or stop the set instead. To start without that data, delete the set and release its volumes",
+		s.Meta.Name, spec.MemberName(s.Meta.Name, s.Start()), s.memberNames(withData))
+}
 
-	withData := t.AwaitedReturns(old)
-	for _, m := range t.SetMembers(old.Meta.Namespace, old.Meta.Name) {
-		if t.HasVolumes(old, m.Ordinal) && t.HasPosition(old, m) && !t.stillJoins(m, m.Revision) {
-			withData = append(withData, m.Ordinal)
+// ordinalsWithData lists the ordinals of a formed set that belong to its cluster and still have their data.
+func (t *tx) ordinalsWithData(s *Set) []int {
+	ordinals := t.AwaitedReturns(s)
+	for _, m := range t.SetMembers(s.Meta.Namespace, s.Meta.Name) {
+		if t.HasVolumes(s, m.Ordinal) && t.HasPosition(s, m) && !t.stillJoins(m, m.Revision) {
+			ordinals = append(ordinals, m.Ordinal)
 		}
 	}
-	if !slices.ContainsFunc(withData, old.Wants) || slices.ContainsFunc(withData, s.Wants) {
-		return nil
-	}
-
-	slices.Sort(withData)
-	return refuse(spec.ReasonSecondCluster, "cannot scale down statefulset %s: it would lose all members that have data (%s), and the others have yet to join them. "+
-		"Keep one with data. To start without that data, scale the set to 0 and release their volumes", s.Meta.Name, s.memberNames(withData))
+	slices.Sort(ordinals)
+	return ordinals
 }
 
 func (s *Set) memberNames(ordinals []int) string {

@@ -339,8 +339,11 @@ func TestEmptyMemberDoesNotBootstrapWhileItsPeersAwaitTheirNodes(t *testing.T) {
 func TestScaleDownCannotKeepOnlyEmptyMembers(t *testing.T) {
 	t.Parallel()
 	b := recreatedWithout(t, true, 0)
-	down := &state.ScaleSet{Namespace: "default", Name: "web", Replicas: 1, AcceptUnhealthy: []string{"web-0", "web-1", "web-2"}}
-	b.refusesWith(down, "all members that have data (web-1, web-2)")
+	down := &state.ScaleSet{Namespace: "default", Name: "web", AcceptUnhealthy: []string{"web-0", "web-1", "web-2"}}
+	for replicas := range 2 {
+		down.Replicas = replicas
+		b.refusesWith(down, "web-0 has yet to join the members that have data (web-1, web-2)")
+	}
 
 	down.Replicas = 2
 	b.do(down)
