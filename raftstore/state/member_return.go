@@ -114,14 +114,17 @@ func (t *tx) cancelScaleDown(old, s *Set) {
 
 // endReturn clears the flag Restored on an ordinal's volumes, so that the ordinal no longer counts as returning. It is called
 // when the member has started, has lost a volume, or has been left out of its set. A flag that stayed would let a later member of
-// that ordinal skip onJoin, although the application may no longer list it.
+// that ordinal skip onJoin, although the application may no longer list it. In a formed set, the same goes for the flag Inherited.
 func (t *tx) endReturn(s *Set, ordinal int) {
 	for _, defined := range s.Spec.Volumes {
 		old := t.Volume(s.Meta.Namespace, spec.VolumeName(defined.Name, s.Meta.Name, ordinal))
-		hasFlag := old != nil && old.Restored && old.isFor(s.Meta.Name, ordinal, defined.Name)
-		if hasFlag && t.Supports(DefinedDepartures) {
-			vol := *old
-			vol.Restored = false
+		if old == nil || !old.isFor(s.Meta.Name, ordinal, defined.Name) || !t.Supports(DefinedDepartures) {
+			continue
+		}
+
+		vol := *old
+		vol.Restored, vol.Inherited = false, old.Inherited && !s.Formed
+		if vol.Restored != old.Restored || vol.Inherited != old.Inherited {
 			t.saveVolume(&vol)
 		}
 	}
@@ -200,14 +203,27 @@ func (s *Set) reuses(vol *Volume) bool {
 
 // readmitLeftOut handles a set that was recreated with too few members to form, and is now scaled up. It forgets the leavers that
 // the set wants again. Their starts would otherwise wait for afterLeave, which may need a quorum that only those members can
-// complete.
+// complete. A set that has formed only by resuming a cluster does the same for the leavers that still have their inherited data.
 //
 // A leaver stays if its onLeave hook has succeeded. All stay while an afterLeave hook is running, because it may still remove
 // them.
 func (t *tx) readmitLeftOut(s *Set) {
 	runsAfterLeave := func(m *Member) bool { return m.Runs(spec.HookAfterLeave) }
-	if s.Formed || !t.Supports(DefinedDepartures) || slices.ContainsFunc(t.SetMembers(s.Meta.Namespace, s.Meta.Name), runsAfterLeave) {
+	if len(s.Gone) == 0 || !t.Supports(DefinedDepartures) || slices.ContainsFunc(t.SetMembers(s.Meta.Namespace, s.Meta.Name), runsAfterLeave) {
 		return
 	}
-	s.Gone = xslices.Filter(s.Gone, func(l Leaver) bool { return l.RanOnLeave || !s.Wants(l.Ordinal) })
+
+	heirs := t.heirs(s)
+	var remaining []Leaver
+	for _, l := range s.Gone {
+		isWantedBack := s.Wants(l.Ordinal) && !l.RanOnLeave
+		switch {
+		case isWantedBack && !s.Formed:
+		case isWantedBack && slices.Contains(heirs, l.Ordinal):
+			t.returnHeir(s, l.Ordinal)
+		default:
+			remaining = append(remaining, l)
+		}
+	}
+	s.Gone = remaining
 }

@@ -27,18 +27,15 @@ func (t *tx) markInherited(s, earlier *Set) {
 
 	isCopy := func(vol *Volume) bool { return vol.Snapshot != nil || vol.Copy != nil }
 	volumes := slices.DeleteFunc(slices.Collect(t.SetVolumes(s.Meta.Namespace, s.Meta.Name)), isCopy)
-	hasFlags := slices.ContainsFunc(volumes, func(vol *Volume) bool { return vol.Restored })
+	hasFlags := slices.ContainsFunc(volumes, func(vol *Volume) bool { return vol.Restored || vol.Inherited })
 	for _, old := range volumes {
-		vol := *old
-		switch {
-		case earlier == nil:
-			vol.Inherited = old.Restored || old.Inherited
-		case hasFlags:
-			vol.Inherited = old.Restored
-		default: // 0.8.0 and earlier releases delete a set without flagging its volumes
-			vol.Inherited = old.Made && earlier.defines(old.Ordinal)
+		wasMember := old.Restored
+		if earlier != nil && !hasFlags { // 0.8.0 and earlier releases delete a set without flagging its volumes
+			wasMember = old.Made && earlier.defines(old.Ordinal)
 		}
-		if vol.Inherited != old.Inherited {
+		if wasMember && !old.Inherited {
+			vol := *old
+			vol.Inherited = true
 			t.saveVolume(&vol)
 		}
 	}
@@ -110,7 +107,7 @@ func (t *tx) checkDataKept(old, s *Set, accept []string) *spec.Error {
 		}
 	}
 	return refuse(spec.ReasonSecondCluster, "cannot scale down statefulset %s: %s has yet to join the members that have data (%s), and would later start without it. "+
-		"Keep a member with data, or stop the set instead. To start without that data, delete the set and release its volumes",
+		"Keep the members with data, or stop the set instead. To start without that data, delete the set and release its volumes",
 		s.Meta.Name, spec.MemberName(s.Meta.Name, s.Start()), s.memberNames(withData))
 }
 
@@ -130,22 +127,35 @@ func (s *Set) memberNames(ordinals []int) string {
 	return strings.Join(xslices.Map(ordinals, func(ordinal int) string { return spec.MemberName(s.Meta.Name, ordinal) }), ", ")
 }
 
-// form records that s has formed, which ends the flag Inherited on its members' volumes. The members that have yet to start on such
-// data return as after an undelete. They must not wait for their turn, because the onJoin hook of an empty member may need their quorum.
+// form records that s has formed. The members that have yet to start on inherited data return as after an undelete. They must not
+// wait for their turn, because the onJoin hook of an empty member may need their quorum. For the same reason, the ordinals that a
+// resuming set leaves out keep the flag Inherited, so that a scale-up can bring them back (see readmitLeftOut).
 func (t *tx) form(s *Set) {
+	resumes := t.ResumesCluster(s)
 	s.Formed = true
-	heirs := xslices.Filter(t.heirs(s), s.Wants)
+	for _, ordinal := range xslices.Filter(t.heirs(s), s.Wants) {
+		if m := t.Member(s.Meta.Namespace, s.Meta.Name, ordinal); m == nil || m.Epoch == 0 {
+			t.returnHeir(s, ordinal)
+		}
+	}
+
 	for _, old := range t.claimedVolumes(s.Meta.Namespace, s.Meta.Name) {
-		if !old.Inherited {
-			continue
+		if old.Inherited && (s.Wants(old.Ordinal) || !resumes) {
+			vol := *old
+			vol.Inherited = false
+			t.saveVolume(&vol)
 		}
-		vol := *old
-		vol.Inherited = false
-		m := t.Member(vol.Namespace, vol.Set, vol.Ordinal)
-		if hasYetToStart := m == nil || m.Epoch == 0; hasYetToStart && s.reuses(old) && slices.Contains(heirs, vol.Ordinal) {
-			vol.Restored = true
+	}
+}
+
+// returnHeir lets an ordinal of a formed set start on its inherited data as a returning member.
+func (t *tx) returnHeir(s *Set, ordinal int) {
+	for _, old := range t.claimedVolumes(s.Meta.Namespace, s.Meta.Name) {
+		if old.Ordinal == ordinal && old.Inherited && s.reuses(old) {
+			vol := *old
+			vol.Inherited, vol.Restored = false, true
+			t.saveVolume(&vol)
 		}
-		t.saveVolume(&vol)
 	}
 }
 

@@ -278,16 +278,29 @@ func (b *fixture) noneJoins() {
 // The onJoin hook needs a quorum, which cannot form while two of three members wait to join.
 func TestMemberThatAdoptsItsDataNoLongerJoins(t *testing.T) {
 	t.Parallel()
-	b := recreatedWithout(t, true, 0, 1)
-	b.seeVolume(b.v.Volume("default", "data-web-0"), state.VolumeMade, "")
-	for o := range 2 {
-		released := b.v.Aside("default", spec.VolumeName("data", "web", o))[0]
-		b.do(&state.UndoRelease{Namespace: "default", Name: released.Name()})
-		b.seeVolume(b.v.Volume("default", released.Name()), state.VolumeRestored, "")
-		b.do(adopt(released.Name()))
+	for _, isRecreatedTwice := range []bool{false, true} {
+		b := recreatedWithout(t, true, 0, 1)
+		stopJoiner := func() {
+			b.see(b.member(0), state.Observation{Epoch: b.member(0).Epoch, Phase: spec.MemberStopped}) // no process has run
+		}
+		b.seeVolume(b.v.Volume("default", "data-web-0"), state.VolumeMade, "")
+		if isRecreatedTwice {
+			b.deletes(2)
+			stopJoiner()
+			b.settle()
+			b.mustSet(3, "a", joiningInOrder)
+			b.settle()
+		}
+
+		for o := range 2 {
+			released := b.v.Aside("default", spec.VolumeName("data", "web", o))[0]
+			b.do(&state.UndoRelease{Namespace: "default", Name: released.Name()})
+			b.seeVolume(b.v.Volume("default", released.Name()), state.VolumeRestored, "")
+			b.do(adopt(released.Name()))
+		}
+		stopJoiner()
+		b.noneJoins()
 	}
-	b.see(b.member(0), state.Observation{Epoch: b.member(0).Epoch, Phase: spec.MemberStopped}) // no process has run
-	b.noneJoins()
 }
 
 func TestMemberThatIsRestoredFromASnapshotNoLongerJoins(t *testing.T) {
@@ -347,4 +360,20 @@ func TestScaleDownCannotKeepOnlyEmptyMembers(t *testing.T) {
 
 	down.Replicas = 2
 	b.do(down)
+}
+
+// The empty member needs the vote of the one that was left out, whose leave hooks cannot have run without a quorum.
+func TestMemberThatWasLeftOutReturnsToAResumedSet(t *testing.T) {
+	t.Parallel()
+	withLeaveHook := func(s *spec.StatefulSetSpec) {
+		joiningInOrder(s)
+		withHooks(spec.HookOnJoin, spec.HookAfterLeave)(s)
+	}
+	b := deletedWithOnJoin(t, true)
+	b.releasesData(0)
+	b.mustSet(2, "a", withLeaveHook)
+	b.settle()
+
+	b.scale(3)
+	b.onlyJoins(0)
 }
