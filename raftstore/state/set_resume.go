@@ -168,10 +168,20 @@ func (t *tx) copyInherits(source *Volume, purpose CopyPurpose) bool {
 	return s != nil && s.Formed && m != nil && t.mayReturn(s, m)
 }
 
-// regainData is called before an adoption or a restore gives vol to its member. If that brings back the member's data in a formed set,
-// the member no longer has to join. Its onJoin hook could otherwise wait for a quorum that needs this data.
+// regainData is called after an adoption or a restore has given vol to its member. If that brings back all of the member's data in a
+// formed set, the member no longer has to join. Its onJoin hook could otherwise wait for a quorum that needs this data. With only a
+// part of its data, the member must still join, because it might have lost its votes.
 func (t *tx) regainData(vol *Volume) {
-	if s := t.Set(vol.Namespace, vol.Set); vol.Inherited && s != nil && s.Formed {
-		vol.Inherited, vol.Restored = false, true
+	s := t.Set(vol.Namespace, vol.Set)
+	if !vol.Inherited || s == nil || !s.Formed {
+		return
+	}
+
+	isLost := func(defined spec.VolumeSpec) bool {
+		own := t.Volume(vol.Namespace, spec.VolumeName(defined.Name, vol.Set, vol.Ordinal))
+		return own == nil || !own.Inherited || own.InTrash()
+	}
+	if !slices.ContainsFunc(s.Spec.Volumes, isLost) {
+		t.returnHeir(s, vol.Ordinal)
 	}
 }

@@ -63,8 +63,8 @@ type Volume struct {
 	// AbandonedAt is when they were created.
 	Copy     *Copy     `json:"copy,omitempty"`
 	Snapshot *Snapshot `json:"snapshot,omitempty"`
-	// Restored means that a restore or the deletion of its set has removed the member, which the application still lists
-	// (see View.IsReturning).
+	// Restored means that the application still lists the member, although a restore or the deletion of its set has removed it (see
+	// View.IsReturning), or although it had begun to join with other volumes (see regainData). The member's next start ends the flag.
 	Restored bool `json:"restored,omitempty"`
 	// Inherited means that the volume has a member's data from a cluster that had formed, and that no formed set has used it since
 	// (see set_resume.go).

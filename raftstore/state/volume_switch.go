@@ -38,7 +38,6 @@ func (t *tx) makeCurrent(v *Volume, phase string, cause switchCause) {
 		t.deleteVolume(v)
 		v.Aside, v.Taken = false, false
 	}
-	t.regainData(v)
 
 	switch cause {
 	case outdated, switched:
@@ -62,6 +61,7 @@ func (t *tx) makeCurrent(v *Volume, phase string, cause switchCause) {
 		t.moveVolume(v, phase)
 		t.event(v.Namespace, "volume/"+v.Name(), "Adopted", "member %s now uses directory %s on node %s", v.Member(), v.Path, v.Node)
 	}
+	t.regainData(v)
 }
 
 // keepPrevious takes the claim name from old, because a directory on the node next is about to replace it. A directory that may have

@@ -377,3 +377,41 @@ func TestMemberThatWasLeftOutReturnsToAResumedSet(t *testing.T) {
 	b.scale(3)
 	b.onlyJoins(0)
 }
+
+// The other volume may be the one that holds the member's votes.
+func TestMemberThatAdoptsPartOfItsDataStillJoins(t *testing.T) {
+	t.Parallel()
+	twoVolumes := func(s *spec.StatefulSetSpec) {
+		joiningInOrder(s)
+		s.Volumes = append(s.Volumes, spec.VolumeSpec{Name: "logs"})
+	}
+
+	for adopted, wantsJoin := range map[int]bool{1: true, 2: false} {
+		b := newFixture(t, "n1", "n2", "n3")
+		b.mustSet(3, "a", twoVolumes)
+		b.followPlans()
+		b.deletes(2, 1, 0)
+		claims := []string{"logs-web-0", "data-web-0"}
+		for _, claim := range claims {
+			b.do(b.releaseOf(b.v.Volume("default", claim)))
+		}
+		b.mustSet(3, "a", twoVolumes)
+		b.settle()
+
+		for _, claim := range claims {
+			b.seeVolume(b.v.Volume("default", claim), state.VolumeMade, "")
+		}
+		for _, claim := range claims[:adopted] {
+			released := b.v.Aside("default", claim)[0]
+			b.do(&state.UndoRelease{Namespace: "default", Name: released.Name()})
+			b.seeVolume(b.v.Volume("default", released.Name()), state.VolumeRestored, "")
+			b.do(adopt(released.Name()))
+		}
+		b.see(b.member(0), state.Observation{Epoch: b.member(0).Epoch, Phase: spec.MemberStopped}) // no process has run
+		b.settle()
+
+		if m := b.member(0); m.Desired != state.DesiredRun || m.Joining != wantsJoin {
+			t.Errorf("with %d of two volumes, web-0 is desired to %s, and joins: %v. Want it to run, and %v", adopted, m.Desired, m.Joining, wantsJoin)
+		}
+	}
+}

@@ -87,7 +87,7 @@ var releasedBugs = []plantedBug{
 		},
 	},
 	{name: "undeleted members join again", scenario: "undelete", violates: propertyRecovery, isBesideOlderNode: true},
-	{name: "an empty member of a recreated set does not join", scenario: "recreated_incomplete", violates: propertyIdentity, replaces: formsAnew},
+	{name: "an empty member of a recreated set does not join", scenario: "recreated_incomplete", violates: propertyIdentity, replaces: startsUnformed},
 	{name: "a cancelled leave needs onJoin", scenario: "no_on_join", violates: propertyReport, isBesideOlderNode: true},
 	{
 		name: "a recreated set forgets its other members", scenario: "recreated_smaller", violates: propertyReport,
@@ -163,8 +163,8 @@ func startsUnstarted(w *world, m *state.Member) (state.Command, bool) {
 	return start, m.Desired == state.DesiredReserved && w.hosts[hostOf(m.Node)] == hostUp
 }
 
-// formsAnew starts the first member of a recreated set where the planner would resume the earlier cluster.
-func formsAnew(w *world, c state.Command) state.Command {
+// startsUnformed starts the first member of a recreated set where the planner would resume the earlier cluster.
+func startsUnformed(w *world, c state.Command) state.Command {
 	s := w.web()
 	first := w.member(0)
 	hasStarted := first != nil && first.Epoch > 0
@@ -177,7 +177,7 @@ func formsAnew(w *world, c state.Command) state.Command {
 	}
 
 	id := w.v.Identity("default", "web", 0)
-	slot := state.Slot{UID: "anew", Node: id.Node, IP: id.IP, Ports: id.Ports, VolumeUIDs: map[string]string{"data": "empty"}}
+	slot := state.Slot{UID: "planted", Node: id.Node, IP: id.IP, Ports: id.Ports, VolumeUIDs: map[string]string{"data": "empty"}}
 	return &state.Reserve{Namespace: "default", Set: "web", IfGeneration: s.Meta.Generation, Slots: []state.Slot{slot}, Aside: true}
 }
 
