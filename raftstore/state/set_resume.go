@@ -30,8 +30,8 @@ func (t *tx) markInherited(s, earlier *Set) {
 	hasFlags := slices.ContainsFunc(volumes, func(vol *Volume) bool { return vol.Restored || vol.Inherited })
 	for _, old := range volumes {
 		wasMember := old.Restored
-		if earlier != nil && !hasFlags { // 0.8.0 and earlier releases delete a set without flagging its volumes
-			wasMember = old.Made && earlier.defines(old.Ordinal)
+		if !hasFlags {
+			wasMember = mayBeFrom(earlier, old)
 		}
 		if wasMember && !old.Inherited {
 			vol := *old
@@ -39,6 +39,15 @@ func (t *tx) markInherited(s, earlier *Set) {
 			t.saveVolume(&vol)
 		}
 	}
+}
+
+// mayBeFrom reports whether vol may have belonged to a member of the deleted set earlier, which is nil if its definition has expired.
+// 0.8.0 and earlier releases delete a set without flagging its volumes. An imported or found directory comes from no deletion.
+func mayBeFrom(earlier *Set, vol *Volume) bool {
+	if earlier == nil {
+		return vol.mayHaveData() && vol.From == ""
+	}
+	return vol.Made && earlier.defines(vol.Ordinal)
 }
 
 // heirs lists the ordinals, desired or not, that have all their data from the earlier cluster. A volume that is new in the definition

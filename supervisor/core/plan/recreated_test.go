@@ -415,3 +415,19 @@ func TestMemberThatAdoptsPartOfItsDataStillJoins(t *testing.T) {
 		}
 	}
 }
+
+// Neither a flag nor a definition shows which of these volumes belong to the cluster.
+func TestEmptyMemberJoinsLongAfterADeletionByAnOlderRelease(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t, "n1", "n2", "n3")
+	b.mustSet(3, "a", joiningInOrder)
+	b.followPlans()
+	b.registerAt("other", state.LevelWithout(state.DefinedDepartures))
+	b.deletes(2, 1, 0)
+	b.registerAt("other", state.OwnLevel())
+	b.now = b.now.Add(state.DefinitionKeep + time.Hour)
+
+	b.mustSet(3, "a", joiningInOrder)
+	b.releasesData(0)
+	b.onlyJoins(0)
+}
