@@ -88,7 +88,8 @@ statefulset "etcd" {
             [ ${length(members)} = 1 ] || [ -e "$TLS/has-peers" ] || stop_if_separate
             exit
           fi
-          export ETCDCTL_ENDPOINTS=$peers
+          # A member asks its peers about itself. It asks its own server about another member, because it may be the only one that runs.
+          [ "$${2:-$name}" != "$name" ] || export ETCDCTL_ENDPOINTS=$peers
           # A member is late if the others have created the cluster without it, for example while its host was down.
           is_late() { list=$(ask member list) && ! echo "$list" | grep -qF ", $name, "; }
           # Bootstrap a new cluster only if the set has never formed. If the member has data, etcd ignores these flags.
