@@ -157,7 +157,10 @@ func (a *adminTask) attachInPartition(ctx context.Context) error {
 		return err
 	}
 
-	a.clock.sleep(ctx, redisWindow)
+	// Redis accepts writes until its window ends, and the writer's WAIT for the last one lasts another second. A replica that attached
+	// during that second could confirm a write whose loss the guarantees allow, and the books would report it.
+	const lastWait = time.Second
+	a.clock.sleep(ctx, redisWindow+lastWait)
 	attachedAt := a.clock.now()
 	if err := start(a.primary, 1); err != nil {
 		return err
