@@ -34,7 +34,7 @@ func cmdPowerCut(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Check(until(eventually, func() error {
 		var left error
 		for _, k := range args {
-			procs, err := processesIn(filepath.Join(w.dir, "node-"+k))
+			procs, err := processesOn(w.dir, "node-"+k)
 			if err != nil {
 				return err
 			}

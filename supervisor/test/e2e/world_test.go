@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -145,40 +144,6 @@ func (w *world) leftovers() (left []string) {
 		_ = syscall.Kill(pid, syscall.SIGKILL) // the process may have exited
 	}
 	return left
-}
-
-// processesIn returns the command lines of the processes that belong to a directory, by PID. A process belongs to it
-// if an argument, a volume variable or its working directory is below that directory.
-func processesIn(dir string) (map[int]string, error) {
-	procs, err := filepath.Glob("/proc/[0-9]*")
-	if err != nil {
-		return nil, err
-	}
-	found := map[int]string{}
-	for _, p := range procs {
-		pid, _ := strconv.Atoi(filepath.Base(p))
-		cmdline, err := os.ReadFile(p + "/cmdline")
-		if err != nil || pid == os.Getpid() {
-			continue // the process has exited, or is this test
-		}
-		environ, _ := os.ReadFile(p + "/environ") // an unreadable process is not part of the cluster
-		cwd, _ := os.Readlink(p + "/cwd")         // some programs overwrite their environment with their title
-		mark := dir + "/"
-		if strings.Contains(string(cmdline), mark) || envHas(environ, mark) || strings.HasPrefix(cwd, mark) {
-			found[pid] = strings.ReplaceAll(string(cmdline), "\x00", " ")
-		}
-	}
-	return found, nil
-}
-
-// envHas reports whether one of the volume variables that supd sets for members contains mark.
-func envHas(environ []byte, mark string) bool {
-	for kv := range strings.SplitSeq(string(environ), "\x00") {
-		if strings.HasPrefix(kv, "SUP_VOLUME_") && strings.Contains(kv, mark) {
-			return true
-		}
-	}
-	return false
 }
 
 // deferStop stops all processes of the cluster when the script ends.
