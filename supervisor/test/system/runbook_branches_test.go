@@ -76,6 +76,7 @@ func fallBackToSystemDisk(h *manualHosts) {
 	steps := h.commands(page, "Steps", 3)
 	h.must(host, steps[0])
 	h.until(1, "supctl status | grep 'no longer in storage class'")
+	h.until(1, "! supctl status | grep 'storage class default is unavailable on'") // the node reports the disk with its next heartbeat
 	h.must(1, steps[1])
 	h.must(host, `! mountpoint /mnt/nvme && ls -d "$(supctl get vol data-pg-2 -o 'jsonpath={.status.path}' | grep ^/mnt/nvme/)"`)
 }
