@@ -90,16 +90,16 @@ func (m *Member) HookHasFailed(hook string) bool {
 	return a.State == spec.HookFailed || isRetried
 }
 
-// stillJoins reports whether a member's next start, with the given revision, must run the onJoin hook again. That hook adds a new
+// StillJoins reports whether a member's next start, with the given revision, must run the onJoin hook again. That hook adds a new
 // member to the application's cluster, and runs before any process starts. If the last start had to join and no process was
 // reported, the hook may not have succeeded. Without another attempt, the member would start although the application does not
 // know it. The join is no longer due once the member has got its earlier data back (see regainData).
-func (t *tx) stillJoins(m *Member, revision string) bool {
-	if t.Supports(DefinedDepartures) && t.hasRestoredData(m) {
+func (v *View) StillJoins(m *Member, revision string) bool {
+	if v.Supports(DefinedDepartures) && v.hasRestoredData(m) {
 		return false
 	}
 
-	r := t.Revision(m.Namespace, m.Set, revision)
+	r := v.Revision(m.Namespace, m.Set, revision)
 	noProcessReported := m.Seen.Epoch != m.Epoch || m.RunningSince().IsZero()
 	mayNotHaveJoined := m.Joining && noProcessReported
 	return mayNotHaveJoined && r != nil && r.Template.Hooked(spec.HookOnJoin)

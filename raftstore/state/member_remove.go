@@ -186,6 +186,7 @@ func (c *DropMember) apply(t *tx) *spec.Error {
 	// A member that an undelete could bring back stays in the application's list, so it is not a leaver.
 	mayReturn := c.MayReturn && t.mayReturn(s, m)
 	if !mayReturn {
+		t.markLastMember(s, m)
 		t.noteGone(s, m)
 	}
 	t.retainVolumes(s, m, t.Cluster.Step.postponeSkipped(c.ReleaseAt), mayReturn)

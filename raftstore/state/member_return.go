@@ -68,7 +68,7 @@ func (v *View) isListed(m *Member) bool {
 // its data.
 func (t *tx) mayReturn(s *Set, m *Member) bool {
 	mayHaveLeft := m.RanOnLeave() || m.LeaveCancelled
-	mustJoin := m.Fresh || t.stillJoins(m, m.Revision)
+	mustJoin := m.Fresh || t.StillJoins(m, m.Revision)
 	if !t.isListed(m) || mayHaveLeft || mustJoin {
 		return false
 	}

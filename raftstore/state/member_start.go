@@ -132,7 +132,7 @@ func (t *tx) newEpoch(c *StartMember, held bool) *spec.Error {
 	// A member must join the application's existing cluster if it has never run there, has lost its data, or did not finish
 	// joining. A returning member is still in the application's list.
 	if s.Formed && !t.IsReturning(old) {
-		m.Joining = m.Epoch == 0 || m.Fresh || t.stillJoins(old, c.Revision)
+		m.Joining = m.Epoch == 0 || m.Fresh || t.StillJoins(old, c.Revision)
 	} else {
 		m.Joining = false
 	}
@@ -168,7 +168,9 @@ func (t *tx) newEpoch(c *StartMember, held bool) *spec.Error {
 
 	t.saveMember(&m)
 	t.holdVolumes(s, &m, m.Revision)
-	t.endReturn(s, m.Ordinal)
+	if !t.StillJoins(&m, m.Revision) { // otherwise noteJoined does this
+		t.endReturn(s, m.Ordinal)
+	}
 	t.leaveReplication(s, &m)
 	t.replaceLeaver(t.Set(c.Namespace, c.Set), m.Ordinal)
 	t.holdBackupsAfterLoss(t.Set(c.Namespace, c.Set), old)

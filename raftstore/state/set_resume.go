@@ -15,7 +15,8 @@ import (
 // The volumes with the data of the earlier cluster therefore have the flag Inherited until the set has formed. As soon as only some
 // desired members have such data, the set counts as formed, and continues as after an undelete. While none has it, none starts.
 //
-// A snapshot, and a volume that was released or abandoned, keep the flag, because their data can come back later.
+// A snapshot, and a volume that was released or abandoned, keep the flag, because their data can come back later. So do the remaining
+// volumes of a member that has lost only some, until that member has joined.
 
 // markInherited is called when a set is created, and flags the volumes of the earlier cluster's members. earlier is the deleted set.
 // If it is nil because its definition has expired, the set is assumed to have formed. The opposite error could lose writes.
@@ -33,11 +34,34 @@ func (t *tx) markInherited(s, earlier *Set) {
 		if !hasFlags {
 			wasMember = mayBeFrom(earlier, old)
 		}
-		if wasMember && !old.Inherited {
-			vol := *old
-			vol.Inherited = true
-			t.saveVolume(&vol)
+		if wasMember {
+			t.setInherited(old, true)
 		}
+	}
+}
+
+// markLastMember is called before the record of m is dropped. The last member of a set that is scaled to 0 runs no leave hook. If all
+// others have left, its data is therefore the whole cluster. Without the flag, a recreated set would start the others on data that the
+// application has removed, instead of letting them join.
+func (t *tx) markLastMember(s *Set, m *Member) {
+	isLast := !s.defines(s.Start()) && t.SetSize(m.Namespace, m.Set) == 1
+	othersHaveLeft := t.DefinesLeaveHook(s) && len(s.Gone) == 0
+	isMember := s.Formed && t.isListed(m) && !m.RanOnLeave()
+	hasData := !m.Fresh && !t.StillJoins(m, m.Revision)
+	if !isLast || !othersHaveLeft || !isMember || !hasData || !t.Supports(DefinedDepartures) {
+		return
+	}
+
+	for _, vol := range t.MemberVolumes(m.Namespace, m.Set, m.Ordinal) {
+		t.setInherited(vol, true)
+	}
+}
+
+func (t *tx) setInherited(old *Volume, inherited bool) {
+	if old.Inherited != inherited {
+		vol := *old
+		vol.Inherited = inherited
+		t.saveVolume(&vol)
 	}
 }
 
@@ -124,7 +148,7 @@ func (t *tx) checkDataKept(old, s *Set, accept []string) *spec.Error {
 func (t *tx) ordinalsWithData(s *Set) []int {
 	ordinals := t.AwaitedReturns(s)
 	for _, m := range t.SetMembers(s.Meta.Namespace, s.Meta.Name) {
-		if t.HasVolumes(s, m.Ordinal) && t.HasPosition(s, m) && !t.stillJoins(m, m.Revision) {
+		if t.HasVolumes(s, m.Ordinal) && t.HasPosition(s, m) && !t.StillJoins(m, m.Revision) {
 			ordinals = append(ordinals, m.Ordinal)
 		}
 	}
@@ -140,20 +164,26 @@ func (s *Set) memberNames(ordinals []int) string {
 // wait for their turn, because the onJoin hook of an empty member may need their quorum. For the same reason, the ordinals that a
 // resuming set leaves out keep the flag Inherited, so that a scale-up can bring them back (see readmitLeftOut).
 func (t *tx) form(s *Set) {
-	resumes := t.ResumesCluster(s)
+	resumes, heirs := t.ResumesCluster(s), xslices.Filter(t.heirs(s), s.Wants)
 	s.Formed = true
-	for _, ordinal := range xslices.Filter(t.heirs(s), s.Wants) {
+	for _, ordinal := range heirs {
 		if m := t.Member(s.Meta.Namespace, s.Meta.Name, ordinal); m == nil || m.Epoch == 0 {
 			t.returnHeir(s, ordinal)
 		}
 	}
 
-	for _, old := range t.claimedVolumes(s.Meta.Namespace, s.Meta.Name) {
-		if old.Inherited && (s.Wants(old.Ordinal) || !resumes) {
-			vol := *old
-			vol.Inherited = false
-			t.saveVolume(&vol)
+	for _, vol := range t.claimedVolumes(s.Meta.Namespace, s.Meta.Name) {
+		if !resumes || slices.Contains(heirs, vol.Ordinal) {
+			t.setInherited(vol, false)
 		}
+	}
+}
+
+// noteJoined is called for each report. Once a joining member has run, its volumes no longer hold the earlier cluster's data, so the
+// adoption of its lost volumes cannot bring that member back.
+func (t *tx) noteJoined(old, m *Member) {
+	if t.StillJoins(old, old.Revision) && !t.StillJoins(m, m.Revision) {
+		t.endReturn(t.Set(m.Namespace, m.Set), m.Ordinal)
 	}
 }
 

@@ -169,10 +169,7 @@ func TestEmptyMemberOfARecreatedSetJoinsItsPeers(t *testing.T) {
 			joiningInOrder(s)
 			s.Restore = &spec.RestoreSpec{From: "file:///srv/archive"}
 		}},
-		"with another volume": {definition: func(s *spec.StatefulSetSpec) {
-			joiningInOrder(s)
-			s.Volumes = append(s.Volumes, spec.VolumeSpec{Name: "logs"})
-		}},
+		"with another volume": {definition: joiningWithLogs},
 	} {
 		deleted := func(t *testing.T) *fixture {
 			t.Helper()
@@ -206,7 +203,7 @@ func TestMemberThatWasJoiningJoinsItsRecreatedSet(t *testing.T) {
 	b.seeVolume(b.v.Volume("default", "data-web-0"), state.VolumeMade, "")
 	b.now = b.now.Add(time.Minute)
 	b.deletes(2, 1)
-	b.see(b.member(0), state.Observation{Epoch: b.member(0).Epoch, Phase: spec.MemberStopped}) // no process has run
+	b.stopsJoiner()
 	b.settle()
 	if vol := b.v.Volume("default", "data-web-0"); vol == nil || !vol.Made {
 		t.Fatalf("got the volume %+v, want a retained directory", vol)
@@ -280,25 +277,19 @@ func TestMemberThatAdoptsItsDataNoLongerJoins(t *testing.T) {
 	t.Parallel()
 	for _, isRecreatedTwice := range []bool{false, true} {
 		b := recreatedWithout(t, true, 0, 1)
-		stopJoiner := func() {
-			b.see(b.member(0), state.Observation{Epoch: b.member(0).Epoch, Phase: spec.MemberStopped}) // no process has run
-		}
 		b.seeVolume(b.v.Volume("default", "data-web-0"), state.VolumeMade, "")
 		if isRecreatedTwice {
 			b.deletes(2)
-			stopJoiner()
+			b.stopsJoiner()
 			b.settle()
 			b.mustSet(3, "a", joiningInOrder)
 			b.settle()
 		}
 
 		for o := range 2 {
-			released := b.v.Aside("default", spec.VolumeName("data", "web", o))[0]
-			b.do(&state.UndoRelease{Namespace: "default", Name: released.Name()})
-			b.seeVolume(b.v.Volume("default", released.Name()), state.VolumeRestored, "")
-			b.do(adopt(released.Name()))
+			b.adoptsReleased(spec.VolumeName("data", "web", o))
 		}
-		stopJoiner()
+		b.stopsJoiner()
 		b.noneJoins()
 	}
 }
@@ -378,36 +369,33 @@ func TestMemberThatWasLeftOutReturnsToAResumedSet(t *testing.T) {
 	b.onlyJoins(0)
 }
 
+func joiningWithLogs(s *spec.StatefulSetSpec) {
+	joiningInOrder(s)
+	s.Volumes = append(s.Volumes, spec.VolumeSpec{Name: "logs"})
+}
+
 // The other volume may be the one that holds the member's votes.
 func TestMemberThatAdoptsPartOfItsDataStillJoins(t *testing.T) {
 	t.Parallel()
-	twoVolumes := func(s *spec.StatefulSetSpec) {
-		joiningInOrder(s)
-		s.Volumes = append(s.Volumes, spec.VolumeSpec{Name: "logs"})
-	}
-
 	for adopted, wantsJoin := range map[int]bool{1: true, 2: false} {
 		b := newFixture(t, "n1", "n2", "n3")
-		b.mustSet(3, "a", twoVolumes)
+		b.mustSet(3, "a", joiningWithLogs)
 		b.followPlans()
 		b.deletes(2, 1, 0)
 		claims := []string{"logs-web-0", "data-web-0"}
 		for _, claim := range claims {
 			b.do(b.releaseOf(b.v.Volume("default", claim)))
 		}
-		b.mustSet(3, "a", twoVolumes)
+		b.mustSet(3, "a", joiningWithLogs)
 		b.settle()
 
 		for _, claim := range claims {
 			b.seeVolume(b.v.Volume("default", claim), state.VolumeMade, "")
 		}
 		for _, claim := range claims[:adopted] {
-			released := b.v.Aside("default", claim)[0]
-			b.do(&state.UndoRelease{Namespace: "default", Name: released.Name()})
-			b.seeVolume(b.v.Volume("default", released.Name()), state.VolumeRestored, "")
-			b.do(adopt(released.Name()))
+			b.adoptsReleased(claim)
 		}
-		b.see(b.member(0), state.Observation{Epoch: b.member(0).Epoch, Phase: spec.MemberStopped}) // no process has run
+		b.stopsJoiner()
 		b.settle()
 
 		if m := b.member(0); m.Desired != state.DesiredRun || m.Joining != wantsJoin {
@@ -430,4 +418,129 @@ func TestEmptyMemberJoinsLongAfterADeletionByAnOlderRelease(t *testing.T) {
 	b.mustSet(3, "a", joiningInOrder)
 	b.releasesData(0)
 	b.onlyJoins(0)
+}
+
+// stopsJoiner reports that web-0 has stopped before any of its processes has run.
+func (b *fixture) stopsJoiner() {
+	b.t.Helper()
+	b.see(b.member(0), state.Observation{Epoch: b.member(0).Epoch, Phase: spec.MemberStopped})
+}
+
+func (b *fixture) adoptsReleased(claim string) {
+	b.t.Helper()
+	released := b.v.Aside("default", claim)[0]
+	b.do(&state.UndoRelease{Namespace: "default", Name: released.Name()})
+	b.seeVolume(b.v.Volume("default", released.Name()), state.VolumeRestored, "")
+	b.do(adopt(released.Name()))
+}
+
+func TestMemberThatHasYetToJoinDoesNotBootstrapAfterAStop(t *testing.T) {
+	t.Parallel()
+	b := recreatedWithout(t, true, 0)
+	b.report(spec.MemberRunning, 1, 2)
+	b.do(stopOf("web", "web-0"))
+	for _, o := range []int{2, 1} {
+		b.settle()
+		b.report(spec.MemberStopped, o)
+	}
+	b.settle()
+	b.stopsJoiner()
+
+	b.do(startOf("web"))
+	b.settle()
+	for o := range 3 {
+		if m := b.member(o); m.Desired != state.DesiredRun || m.Bootstrap != (o == 1) {
+			t.Errorf("web-%d is desired to %s, and bootstraps: %v. Want all to run, and only web-1 to bootstrap", o, m.Desired, m.Bootstrap)
+		}
+	}
+}
+
+// A set with two volumes is recreated, and web-0 gets the lost ones back one at a time, with a start after each.
+func TestMemberThatRegainsItsDataInStepsNoLongerJoins(t *testing.T) {
+	t.Parallel()
+	both := []string{"logs-web-0", "data-web-0"}
+	for name, c := range map[string]struct {
+		lost, adopted []string
+		runsFirst     bool // web-0 joins and runs before the adoption
+		wantsReturn   bool
+	}{
+		"the only lost volume":     {lost: both[:1], adopted: both[:1], wantsReturn: true},
+		"both volumes":             {lost: both, adopted: both, wantsReturn: true},
+		"one of two":               {lost: both, adopted: both[:1]},
+		"after the member has run": {lost: both[:1], adopted: both[:1], runsFirst: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newFixture(t, "n1", "n2", "n3")
+			b.mustSet(3, "a", joiningWithLogs)
+			b.followPlans()
+			b.deletes(2, 1, 0)
+			for _, claim := range c.lost {
+				b.do(b.releaseOf(b.v.Volume("default", claim)))
+			}
+			b.mustSet(3, "a", joiningWithLogs)
+			b.settle()
+			for _, claim := range c.lost {
+				b.seeVolume(b.v.Volume("default", claim), state.VolumeMade, "")
+			}
+			if c.runsFirst {
+				b.report(spec.MemberRunning, 0)
+			}
+
+			returns := false
+			for _, claim := range c.adopted {
+				b.adoptsReleased(claim)
+				b.stopsJoiner()
+				returns = b.v.Volume("default", claim).Restored
+				b.settle()
+			}
+			m := b.member(0)
+			wantsJoin := !c.wantsReturn && !c.runsFirst
+			if returns != c.wantsReturn || m.Desired != state.DesiredRun || (!c.runsFirst && m.Joining != wantsJoin) {
+				t.Errorf("web-0 returns: %v, is desired to %s, and joins: %v. Want %v, Run and %v", returns, m.Desired, m.Joining, c.wantsReturn, wantsJoin)
+			}
+		})
+	}
+}
+
+// The others have left, so only the last member's data is still a cluster.
+func TestMembersThatLeftBeforeTheDeletionJoinTheLastOne(t *testing.T) {
+	t.Parallel()
+	definition := func(s *spec.StatefulSetSpec) {
+		joiningInOrder(s)
+		withHooks(spec.HookOnJoin, spec.HookOnLeave)(s)
+	}
+	for name, c := range map[string]struct {
+		skipped []string
+		later   time.Duration
+	}{
+		"at once":                      {},
+		"after the definition expired": {later: state.DefinitionKeep + time.Hour},
+		"with skipped hooks":           {skipped: []string{"web-0", "web-1", "web-2"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newFixture(t, "n1", "n2", "n3")
+			b.mustSet(3, "a", definition)
+			b.followPlans()
+			b.scale(0, c.skipped...)
+			for o := 2; o >= 0; o-- {
+				if b.settle(); b.member(o).Asked != nil {
+					b.answer(o, spec.HookSucceeded)
+					b.settle()
+				}
+				b.report(spec.MemberStopped, o)
+			}
+			b.settle()
+			b.deletes()
+			b.now = b.now.Add(c.later)
+
+			b.mustSet(3, "a", definition)
+			b.followPlans()
+			for o := range 3 {
+				wantsJoin := o > 0 && c.skipped == nil // after skipped hooks, the data still lists all three
+				if m := b.member(o); m.Epoch == 0 || m.Joining != wantsJoin {
+					t.Errorf("web-%d has the epoch %d, and joins: %v. Want it started, and %v", o, m.Epoch, m.Joining, wantsJoin)
+				}
+			}
+		})
+	}
 }

@@ -189,12 +189,12 @@ func (p *planner) bootstraps(w *setPlan, m *state.Member) bool {
 	})
 }
 
-// lowestWithData returns the lowest desired ordinal that has data, or else the lowest of all. A member that has begun to join while
-// others have yet to return does not count, because its volumes may still be empty.
+// lowestWithData returns the lowest desired ordinal that has data, or else the lowest of all. A member that has begun to join does not
+// count until it has run and the others have returned, because its volumes may still be empty.
 func (p *planner) lowestWithData(w *setPlan) int {
 	ordinals := slices.Clone(w.returning)
 	for _, m := range w.wanted {
-		mayBeEmpty := m.Joining && len(w.returning) > 0
+		mayBeEmpty := p.view.StillJoins(m, m.Revision) || (m.Joining && len(w.returning) > 0)
 		if p.view.HasPosition(w.set, m) && !mayBeEmpty {
 			ordinals = append(ordinals, m.Ordinal)
 			break
