@@ -111,6 +111,9 @@ statefulset "etcd" {
           started=$(find 2 started) added=$(find 2 unstarted)
           if [ "$1" = leave ]; then
             for id in $started $added; do etcdctl member remove $id; done
+            # etcd saves that an entry is committed only with the next one. After a crash, a single server would otherwise wait for
+            # the vote of the removed member. This lease is such an entry, and expires automatically.
+            etcdctl lease grant 1 >/dev/null
             exit
           fi
           # The member was removed from the set without leaving etcd, and has returned with its data. It is still in the
