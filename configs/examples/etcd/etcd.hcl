@@ -112,8 +112,9 @@ statefulset "etcd" {
           if [ "$1" = leave ]; then
             for id in $started $added; do etcdctl member remove $id; done
             # etcd saves that an entry is committed only with the next one. After a crash, a single server would otherwise wait for
-            # the vote of the removed member. This lease is such an entry, and expires automatically.
-            etcdctl lease grant 1 >/dev/null
+            # the vote of the removed member. This request is such an entry, which changes nothing and needs no free space.
+            # Only after_leave sends it, because on_leave is killed when the removed server exits.
+            [ "$name" = ${member.name} ] || etcdctl alarm list >/dev/null
             exit
           fi
           # The member was removed from the set without leaving etcd, and has returned with its data. It is still in the
