@@ -238,7 +238,10 @@ func (k *kept) stopMembers() {
 			return err
 		}
 		ms, _, err := client.List[spec.Member](ctx, k.api, client.Members, client.ReadOptions{})
-		for _, m := range ms {
+
+		// A member of another node keeps the process ID that the archive has stored. Any process of this host may have that ID now.
+		isLocal := func(m spec.Member) bool { return m.Spec.Node == nodeName(1) }
+		for _, m := range xslices.Filter(ms, isLocal) {
 			for _, p := range m.Status.Processes {
 				if p.PID > 0 && alive(p.PID) {
 					return fmt.Errorf("%s has process %d", m.Metadata.Name, p.PID)
