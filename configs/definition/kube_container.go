@@ -338,7 +338,10 @@ func expandVars(n *node, known vars) (text, secret string) {
 		if end := strings.IndexByte(s[i:min(len(s), i+longestName)], ')'); s[i+1] == '(' && end > 0 && known[s[i+2:i+end]].kind != unknownVar {
 			name := s[i+2 : i+end]
 			if known[name].kind == literalVar {
+				// Grow doubles the buffer. WriteString alone would add a quarter each time, and allocate five times the text in total,
+				// which is more than the budget is charged.
 				n.spend(template.Bytes(3 * len(known[name].text)))
+				lit.Grow(len(known[name].text))
 				lit.WriteString(known[name].text)
 				i += end
 				continue

@@ -2,9 +2,11 @@ package definition
 
 import (
 	"fmt"
+	"runtime"
 	"strings"
 	"testing"
 
+	"supd/supervisor/core/template"
 	"supd/supervisor/spec"
 )
 
@@ -40,5 +42,24 @@ func TestHostPortWithoutHostNetworkIsAWarning(t *testing.T) {
 		if HasErrors(diags) || strings.Contains(fmt.Sprint(diags), "not reachable at its node's address") != warns {
 			t.Errorf("hostNetwork %s: got %v, want no error, and a warning: %t", hostNetwork, diags, warns)
 		}
+	}
+}
+
+// TestExpansionAllocatesNoMoreThanItsBudget is not parallel, because it counts the allocations of the whole process.
+func TestExpansionAllocatesNoMoreThanItsBudget(t *testing.T) {
+	const size = 1 << 20
+	known := vars{"K": {kind: literalVar, text: strings.Repeat("x", 400_000)}}
+	value := &node{text: strings.Repeat("$(K)", 100_000), work: template.BudgetFor(size)}
+
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	if value.work.Run(func() { expandVars(value, known) }) {
+		t.Fatal("the budget covered an expansion to 40 GB")
+	}
+	runtime.ReadMemStats(&after)
+
+	allocated := int(after.TotalAlloc - before.TotalAlloc)
+	if budget := template.BudgetFor(size); !budget.Run(func() { budget.Spend(template.Bytes(allocated)) }) {
+		t.Errorf("the expansion allocated %d MiB, which its budget does not cover", allocated>>20)
 	}
 }
