@@ -61,7 +61,7 @@ type Paused struct {
 	Unit string `json:"unit"`
 	// WasEnabled lets an operator cancel the start with systemctl disable. systemd does not report the stop of an inactive unit.
 	WasEnabled bool `json:"wasEnabled,omitempty"`
-	// IsOnlyOrdered means that the unit does not stop with the imported one. If it is inactive, then supd has not caused that.
+	// IsOnlyOrdered means that the unit does not stop with the imported one, so supd starts it only after a failure.
 	IsOnlyOrdered bool `json:"isOnlyOrdered,omitempty"`
 }
 
@@ -192,36 +192,53 @@ func (a *Agenda) note(ctx context.Context, dependent Paused) error {
 }
 
 // startDependents tries each dependent once.
-func (a *Agenda) startDependents(ctx context.Context) (failures error) {
-	for _, dependent := range a.Dependents {
-		_, err := dependent.Resume(ctx)
-		failures = errors.Join(failures, err)
-	}
+func (a *Agenda) startDependents(ctx context.Context) error {
+	_, err := resume(ctx, a.Dependents...)
 	a.Dependents = nil
-	return failures
+	return err
 }
 
-// Resume queues the unit's start, unless an operator has since disabled, masked or removed the unit, or is known to have stopped it.
-func (p Paused) Resume(ctx context.Context) (isQueued bool, _ error) {
+// resume queues the starts of the units that are still down because of supd. isAnyDue reports whether there are such units.
+func resume(ctx context.Context, paused ...Paused) (isAnyDue bool, failures error) {
+	var names []string
+	for _, p := range paused {
+		isDue, err := p.isDue(ctx)
+		if isDue {
+			names = append(names, p.Unit)
+		}
+		failures = errors.Join(failures, err)
+	}
+	if len(names) == 0 {
+		return false, failures
+	}
+
+	// A unit that has failed without its server may have reached its start limit, and would then also fail the units that require it.
+	// All resets therefore precede the first start. A reset fails if systemd has unloaded the unit, and is then not needed.
+	_, resetErr := systemctl.Run(ctx, slices.Concat([]string{"reset-failed", "--"}, names)...)
+	if _, err := systemctl.Run(ctx, slices.Concat([]string{"start", "--no-block", "--"}, names)...); err != nil {
+		return true, errors.Join(failures, err, resetErr)
+	}
+	return true, failures
+}
+
+// isDue reports whether supd should start the unit. It should not if an operator has since disabled, masked or removed the unit,
+// or may have stopped it.
+func (p Paused) isDue(ctx context.Context) (bool, error) {
 	unit, err := stateOf(ctx, p.Unit)
 	wasDisabled := p.WasEnabled && !unit.isEnabled()
-	wasStopped := p.IsOnlyOrdered && unit.active != "failed" && !unit.isWanted()
-	if err != nil || !unit.isLoaded || wasDisabled || wasStopped {
+	switch {
+	case err != nil || !unit.isLoaded || wasDisabled:
 		return false, err
-	}
-
-	// The start of a running unit would still start all units that it wants, such as a database that an operator has stopped for a restore.
-	if hasKeptRunning := p.IsOnlyOrdered && unit.active == "active"; hasKeptRunning {
+	case !p.IsOnlyOrdered:
+		return true, nil
+	case unit.active == "active":
+		// The start of a running unit would still start all units that it wants, such as a database that an operator has stopped for a restore.
 		return false, nil
+	case unit.active == "failed" || unit.isWanted():
+		return true, nil
 	}
-
-	// A unit that has failed without its server may have reached its start limit. The reset fails if systemd has unloaded
-	// the unit, and is then not needed.
-	_, resetErr := systemctl.Run(ctx, "reset-failed", "--", p.Unit)
-	if _, err := systemctl.Run(ctx, "start", "--no-block", "--", p.Unit); err != nil {
-		return false, errors.Join(err, resetErr)
-	}
-	return true, nil
+	// An application's start also fails if the migration that it requires finds no server.
+	return systemctl.HasFailedDependency(ctx, p.Unit)
 }
 
 // unitState is systemd's view of a unit.

@@ -89,11 +89,11 @@ func (u Unit) Steer(ctx context.Context, desire func() Desire) (isDeferred bool,
 			return err
 		}
 
-		isQueued, err := Paused{Unit: a.Service, WasEnabled: a.WasEnabled}.Resume(ctx)
+		isDue, err := resume(ctx, Paused{Unit: a.Service, WasEnabled: a.WasEnabled})
 		switch {
 		case err != nil:
 			return err
-		case !isQueued:
+		case !isDue:
 			a.Start, a.Dependents = NoStart, nil
 			return nil
 		}

@@ -13,15 +13,19 @@ import (
 
 // Run runs systemctl, and returns its output.
 func Run(ctx context.Context, args ...string) (string, error) {
+	return runProgram(ctx, "systemctl", args...)
+}
+
+func runProgram(ctx context.Context, program string, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Hour) // a unit's own timeouts can be infinite
 	defer cancel()
 
 	var complaint strings.Builder
-	cmd := exec.CommandContext(ctx, "systemctl", args...)
+	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Env, cmd.Stderr = ChildEnv(), &complaint
 	out, err := cmd.Output()
 	if err != nil {
-		return "", fmt.Errorf("systemctl %s: %w: %s", strings.Join(args, " "), err, strings.TrimSpace(complaint.String()))
+		return "", fmt.Errorf("%s %s: %w: %s", program, strings.Join(args, " "), err, strings.TrimSpace(complaint.String()))
 	}
 	return strings.TrimSpace(string(out)), nil
 }
@@ -55,6 +59,14 @@ func JobOf(ctx context.Context, unit string) (string, error) {
 		return "", err
 	}
 	return columns[2], nil
+}
+
+// HasFailedDependency reports whether systemd has dropped the unit's latest job since the boot, because a required unit did not start.
+// The unit then looks like one that was stopped, and only the journal has the job's result.
+func HasFailedDependency(ctx context.Context, unit string) (bool, error) {
+	result, err := runProgram(ctx, "journalctl", "--quiet", "--boot", "--lines=1", "--output=cat", "--output-fields=JOB_RESULT",
+		"_PID=1", "UNIT="+unit, "JOB_TYPE=start", "JOB_TYPE=stop")
+	return result == "dependency", err
 }
 
 // Reachable returns the units to which some properties, such as RequiredBy, lead from a unit, directly or through each other.

@@ -325,6 +325,53 @@ func TestLabUnitsOutlastMaintenance(t *testing.T) {
 	h.must(1, undoLedger+" | grep 'stays down' && ! systemctl is-active ledger && ! pgrep -x ledger")
 }
 
+// TestLabUnitsResumeBehindAFailedMigration has applications that require another service, which fails while the server is down.
+// systemd leaves such an application inactive, as if an operator had stopped it.
+func TestLabUnitsResumeBehindAFailedMigration(t *testing.T) {
+	waittest.Long(t)
+	h := &manualHosts{t: t, lab: newTakeoverLab(t)}
+	h.doInLab("new", "1", "installed")
+	h.must(1, "supd init && sh ledger.sh")
+	h.must(1, "supctl convert -f /etc/systemd/system/ledger.service --volume /srv/ledger -o hcl >ledger.hcl && "+importLedger)
+
+	const (
+		afterLedger = "Wants=ledger.service\nAfter=ledger.service\n"
+		needsServer = "ExecStartPre=sh -c 'systemctl is-active ledger'\n"
+		runs        = "ExecStart=sleep infinity\n"
+	)
+	behind := func(name string) string {
+		return "Requires=" + name + ".service\nAfter=" + name + ".service\n" + afterLedger + "[Service]\n" + runs
+	}
+	for name, text := range map[string]string{
+		"migrate": afterLedger + "[Service]\nType=oneshot\n" + needsServer + "ExecStart=true\n",
+		"web":     behind("migrate"),
+		"stopped": behind("migrate"),
+		"api":     "StartLimitIntervalSec=1h\nStartLimitBurst=2\n" + afterLedger + "[Service]\nRestart=always\n" + needsServer + runs,
+		"gateway": behind("api"),
+	} {
+		h.write(1, "/etc/systemd/system/"+name+".service", "[Unit]\n"+text+"[Install]\nWantedBy=multi-user.target\n")
+	}
+	h.must(1, "systemctl daemon-reload && systemctl enable --now web gateway && systemctl start stopped")
+
+	const drain = "supctl wait sts/ledger --for=healthy && supctl node drain h1 --wait"
+	expectReturn := func() {
+		h.must(1, "systemctl is-active web | grep -x inactive && supctl node uncordon h1")
+		h.until(1, "systemctl is-active web && systemctl is-active gateway")
+		h.must(1, "! systemctl is-active stopped")
+	}
+
+	// A package restarts the application during a drain.
+	h.must(1, drain+" && systemctl stop stopped && ! systemctl restart web")
+	expectReturn()
+
+	// The drained host boots.
+	h.must(1, drain)
+	h.doInLab("off", "1")
+	h.doInLab("boot", "1")
+	h.until(1, "systemctl is-active multi-user.target && systemctl is-failed api && supctl get nodes | grep -w Ready")
+	expectReturn()
+}
+
 // TestLabUnitsReachTheirStartLimit crashes a server on a host whose slow commands let the restarts escape systemd's own count.
 func TestLabUnitsReachTheirStartLimit(t *testing.T) {
 	waittest.Long(t)
