@@ -21,7 +21,7 @@ import (
 func damageSeeds(t *testing.T) uint64 {
 	s := os.Getenv("SUPD_DAMAGE_SEEDS")
 	if s == "" {
-		return uint64(waittest.Rounds(50, 300))
+		return uint64(waittest.Seeds(waittest.Rounds(50, 300)))
 	}
 	n, err := strconv.ParseUint(s, 10, 64)
 	if err != nil {

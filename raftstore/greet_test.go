@@ -12,6 +12,7 @@ import (
 	"supd/raftstore"
 	"supd/raftstore/state"
 	"supd/supervisor/pki"
+	"supd/supervisor/test/waittest"
 )
 
 // A node is gone, and a node of another cluster gets its address. Neither cluster may change the other's log.
@@ -155,6 +156,7 @@ func TestInvalidPeersAreDisconnected(t *testing.T) {
 
 // Peers that connect and send little or nothing do not delay other peers.
 func TestSlowHandshakes(t *testing.T) {
+	waittest.Extra(t)
 	t.Parallel()
 	nodes := three(t)
 	l := leader(t, nodes...)

@@ -123,7 +123,7 @@ const (
 func TestACompleteCopyStartsWhateverChangesInItsData(t *testing.T) {
 	t.Parallel()
 	scripts := []string{plainRsync, exactRsync, `cp -a "$1" "$2"`, `cp -r "$1" "$2"`, `mkdir "$2"; tar -C "$1" -c . | tar -C "$2" -x`}
-	withCopiedMembers(t, waittest.Rounds(20, 100), func(m *copiedMember) {
+	withCopiedMembers(t, waittest.Seeds(waittest.Rounds(20, 100)), func(m *copiedMember) {
 		script := scripts[m.random.IntN(len(scripts))]
 		if script == exactRsync {
 			m.copyWith(plainRsync)
@@ -192,7 +192,7 @@ func (m *copiedMember) expectRefusalUnlessComplete() {
 
 func TestAnInterruptedRsyncIsRefused(t *testing.T) {
 	t.Parallel()
-	withCopiedMembers(t, waittest.Rounds(20, 150), func(m *copiedMember) {
+	withCopiedMembers(t, waittest.Seeds(waittest.Rounds(20, 150)), func(m *copiedMember) {
 		pass := plainRsync
 		if m.random.IntN(2) == 0 {
 			m.copyWith(plainRsync)

@@ -273,7 +273,7 @@ func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	late := time.After(patience)
 	for began := time.Now(); !ok(); began = time.Now() {
-		pause := min(5*time.Millisecond+20*time.Since(began), 50*time.Millisecond)
+		pause := min(5*time.Millisecond+40*time.Since(began), 200*time.Millisecond)
 		select {
 		case <-time.After(pause):
 		case <-late:

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"supd/supervisor/keeper"
+	"supd/supervisor/test/waittest"
 )
 
 // mountedMember is a member with mounts on host files that a test replaces.
@@ -118,7 +119,7 @@ func TestNothingIsWrittenBelowAMount(t *testing.T) {
 	writer.Mounts = []keeper.Mount{{Source: s.own + "/data", Target: s.host + "/lib/db"}}
 	s.mustStart(writer)
 	eventually(t, "the member writes", func() bool { _, err := os.Stat(s.own + "/data/w"); return err == nil })
-	for range 300 {
+	for range waittest.Seeds(300) {
 		eventually(t, "the directory is there again", func() bool { _, err := os.Stat(s.host + "/lib/db"); return err == nil })
 		if err := os.Remove(s.host + "/lib/db"); err != nil {
 			t.Fatalf("cannot remove the host's directory, which should be empty: %v", err)

@@ -437,7 +437,7 @@ func TestUpgradeRefused(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			was := r.mustStart(r.talks("d/a", `trap 'exit 7' USR1; echo up; while :; do sleep 0.01; done`))
+			was := r.mustStart(r.talks("d/a", `trap 'exit 7' USR1; echo up; while :; do sleep 0.1; done`))
 			eventually(t, "the member has set its trap", func() bool { return r.logged("d/a", "up") })
 			_, err = r.Upgrade(t.Context(), binary)
 			if !errors.Is(err, keeper.ErrNotUpgraded) || !strings.Contains(err.Error(), c.want) {

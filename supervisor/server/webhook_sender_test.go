@@ -1,4 +1,4 @@
-package webhook_test
+package server_test
 
 import (
 	"context"
@@ -63,8 +63,9 @@ func (b *inbox) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// cluster is a fake cluster with a protected set, the webhook team and a running Sender.
-type cluster struct {
+// senderCluster is a fake cluster with a protected set, the webhook team and a running Sender.
+// Its tests are here and not in package webhook, where they would make Go compile this package a second time.
+type senderCluster struct {
 	*servertest.Node
 	t      *testing.T
 	server *server.Server
@@ -73,15 +74,15 @@ type cluster struct {
 	stop   func()
 }
 
-// withCluster runs a test on a fake clock.
-func withCluster(t *testing.T, after time.Duration, test func(*cluster)) {
+// withSender runs a test on a fake clock.
+func withSender(t *testing.T, after time.Duration, test func(*senderCluster)) {
 	t.Parallel()
 	b := &inbox{}
 	b.Server = httptest.NewServer(b)
 	defer b.Close()
 
 	synctest.Test(t, func(t *testing.T) {
-		c := &cluster{Node: servertest.Protected(), t: t, inbox: b, file: filepath.Join(t.TempDir(), "webhooks.json")}
+		c := &senderCluster{Node: servertest.Protected(), t: t, inbox: b, file: filepath.Join(t.TempDir(), "webhooks.json")}
 		c.server = server.New(c.Options())
 		c.putSecret("/mandrake")
 		w := &spec.Webhook{Spec: spec.WebhookSpec{Secret: "alerts", After: new(spec.Duration(after))}}
@@ -94,7 +95,7 @@ func withCluster(t *testing.T, after time.Duration, test func(*cluster)) {
 	})
 }
 
-func (c *cluster) putSecret(path string) {
+func (c *senderCluster) putSecret(path string) {
 	sealed := map[string]string{}
 	for key, value := range map[string]string{"url": c.inbox.URL + path, "heartbeat-url": c.inbox.URL + "/heartbeat", "authorization": "Bearer token"} {
 		var err error
@@ -105,7 +106,7 @@ func (c *cluster) putSecret(path string) {
 	c.Do(&state.PutSecret{Namespace: spec.DefaultNS, Name: "alerts", UID: "s", Sealed: sealed})
 }
 
-func (c *cluster) start() {
+func (c *senderCluster) start() {
 	ctx, cancel := context.WithCancel(c.t.Context())
 	var running sync.WaitGroup
 	sender := webhook.NewSender(webhook.Options{Store: c, Cluster: c, File: c.file, Logger: slog.New(slog.DiscardHandler)})
@@ -118,25 +119,25 @@ func (c *cluster) start() {
 }
 
 // restart replaces the Sender by one without any memory, as on a new leader.
-func (c *cluster) restart() {
+func (c *senderCluster) restart() {
 	c.stop()
 	c.start()
 }
 
-func (c *cluster) LeaderChanged() <-chan struct{} { return nil }
-func (c *cluster) Reading() explain.Reading       { return c.server.Reading() }
+func (c *senderCluster) LeaderChanged() <-chan struct{} { return nil }
+func (c *senderCluster) Reading() explain.Reading       { return c.server.Reading() }
 
-func (c *cluster) Receiver(v *state.View, w *state.Webhook) (*webhook.Receiver, error) {
+func (c *senderCluster) Receiver(v *state.View, w *state.Webhook) (*webhook.Receiver, error) {
 	return c.server.Receiver(v, w)
 }
 
-func (c *cluster) Checkup(ctx context.Context, _ time.Duration) explain.Checkup {
+func (c *senderCluster) Checkup(ctx context.Context, _ time.Duration) explain.Checkup {
 	healthy := explain.NodeCheckup{Measured: c.Measure(ctx)}
 	return explain.Checkup{"node-1": healthy, "node-2": healthy, "node-3": healthy}
 }
 
 // pass lets time pass without the planner and the agents.
-func (c *cluster) pass(d time.Duration) {
+func (c *senderCluster) pass(d time.Duration) {
 	for range d / time.Second {
 		c.Advance(time.Second)
 		<-time.After(time.Second)
@@ -144,14 +145,14 @@ func (c *cluster) pass(d time.Duration) {
 	}
 }
 
-func (c *cluster) answerWith(status int) {
+func (c *senderCluster) answerWith(status int) {
 	c.inbox.mu.Lock()
 	defer c.inbox.mu.Unlock()
 	c.inbox.status = status
 }
 
 // expect checks the messages since the last call, and returns the numbers of requests in that time.
-func (c *cluster) expect(want ...string) (attempts, heartbeats int) {
+func (c *senderCluster) expect(want ...string) (attempts, heartbeats int) {
 	c.t.Helper()
 	b := c.inbox
 	b.mu.Lock()
@@ -164,7 +165,7 @@ func (c *cluster) expect(want ...string) (attempts, heartbeats int) {
 	return attempts, heartbeats
 }
 
-func (c *cluster) expectFailure(want string) {
+func (c *senderCluster) expectFailure(want string) {
 	c.t.Helper()
 	got := ""
 	for _, p := range explain.Problems(c.Reading(), explain.Scope{}, nil).Items {
@@ -178,7 +179,7 @@ func (c *cluster) expectFailure(want string) {
 }
 
 // putPlain adds a set without failover, so that its unready member has no other consequence.
-func (c *cluster) putPlain() {
+func (c *senderCluster) putPlain() {
 	set := servertest.Web(3)
 	set.Metadata.Name = "plain"
 	c.Put(set)
@@ -190,7 +191,7 @@ func (c *cluster) putPlain() {
 const plainKey = "statefulset/default/plain/Unhealthy"
 
 func TestAnIdleClusterOnlySendsHeartbeats(t *testing.T) {
-	withCluster(t, time.Minute, func(c *cluster) {
+	withSender(t, time.Minute, func(c *senderCluster) {
 		before := c.View().Index
 		c.pass(10*time.Minute - 10*time.Second)
 		if attempts, heartbeats := c.expect(); attempts != 0 || heartbeats != 10 || c.View().Index != before {
@@ -200,7 +201,7 @@ func TestAnIdleClusterOnlySendsHeartbeats(t *testing.T) {
 }
 
 func TestMessagesSurviveTheReceiversOutageAndANewLeader(t *testing.T) {
-	withCluster(t, time.Minute, func(c *cluster) {
+	withSender(t, time.Minute, func(c *senderCluster) {
 		c.putPlain()
 		c.answerWith(http.StatusBadGateway)
 		c.Sicken(spec.DefaultNS, "plain-1", "no answer")
@@ -227,7 +228,7 @@ func TestMessagesSurviveTheReceiversOutageAndANewLeader(t *testing.T) {
 }
 
 func TestRetryAfterIsObeyedUntilTheSecretChanges(t *testing.T) {
-	withCluster(t, 0, func(c *cluster) {
+	withSender(t, 0, func(c *senderCluster) {
 		c.putPlain()
 		c.answerWith(http.StatusTooManyRequests)
 		c.Sicken(spec.DefaultNS, "plain-1", "no answer")
@@ -247,7 +248,7 @@ func TestRetryAfterIsObeyedUntilTheSecretChanges(t *testing.T) {
 }
 
 func TestAFailoverIsSentButNoPlannedWork(t *testing.T) {
-	withCluster(t, 0, func(c *cluster) {
+	withSender(t, 0, func(c *senderCluster) {
 		primary := func() string { return c.View().PrimaryOf(c.View().Set(spec.DefaultNS, "web")).Name() }
 		work := func(d time.Duration) {
 			for range d / time.Second {
@@ -275,7 +276,7 @@ func TestAFailoverIsSentButNoPlannedWork(t *testing.T) {
 }
 
 func TestAnAutomaticFailoverIsSentHoweverShort(t *testing.T) {
-	withCluster(t, time.Hour, func(c *cluster) {
+	withSender(t, time.Hour, func(c *senderCluster) {
 		c.Sicken(spec.DefaultNS, "web-0", "no answer")
 		for range 60 {
 			c.pass(time.Second)
@@ -288,7 +289,7 @@ func TestAnAutomaticFailoverIsSentHoweverShort(t *testing.T) {
 }
 
 func TestASurvivorReportsTheMissingLeaderAndResolvesThatAfterARestart(t *testing.T) {
-	withCluster(t, time.Minute, func(c *cluster) {
+	withSender(t, time.Minute, func(c *senderCluster) {
 		c.SetStatus(func(r *explain.NodeReport) { r.Leader, r.Leading = "", false })
 		c.SetKnown(known.Facts{Confirmed: c.Now()})
 		c.pass(time.Minute)
@@ -309,7 +310,7 @@ func TestASurvivorReportsTheMissingLeaderAndResolvesThatAfterARestart(t *testing
 }
 
 func TestARefusedMessageArrivesInItsShortForm(t *testing.T) {
-	withCluster(t, 0, func(c *cluster) {
+	withSender(t, 0, func(c *senderCluster) {
 		c.putPlain()
 		c.Sicken(spec.DefaultNS, "plain-1", filteredWord)
 		c.pass(2 * time.Minute)
