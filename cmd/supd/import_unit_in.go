@@ -81,7 +81,7 @@ func printImportLimits(out io.Writer, r *takeover.Record) {
 // importSteps blocks the unit before its data leaves, and creates the member after the data has arrived.
 func (m *unitMove) importSteps() []step {
 	label := step{"Label node " + m.node + " as the host of " + m.Member(), m.addLabel}
-	finish := []step{m.controlStep(), {"Wait until " + m.Service() + " is active", m.Start}}
+	finish := []step{m.controlStep(), {"Wait until " + m.Service() + " is active", m.startWithDependents}}
 	steps := m.blockSteps()
 	if m.IsResident {
 		return slices.Concat(steps, []step{{"Mount the volumes at the old paths", m.coverOldPaths}, label}, finish)
@@ -158,6 +158,17 @@ func (m *unitMove) stop(ctx context.Context) error {
 	fmt.Fprintf(m.stderr, "warning: the unit did not stop cleanly. To see why, run: journalctl -u %s\n", spec.ShellWord(m.Unit))
 	_, err := systemctl.Run(ctx, "reset-failed", m.Service())
 	return err
+}
+
+// startWithDependents only warns about an application that cannot start, because that is no reason to move the data again.
+func (m *unitMove) startWithDependents(ctx context.Context) error {
+	if err := m.Start(ctx); err != nil {
+		return err
+	}
+	if err := m.ResumeDependents(ctx); err != nil {
+		fmt.Fprintf(m.stderr, "warning: a unit that needs the service may be down: %v\nTo list such units, run: systemctl --failed\n", err)
+	}
+	return nil
 }
 
 func (m *unitMove) block(ctx context.Context) error {

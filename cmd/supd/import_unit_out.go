@@ -285,7 +285,7 @@ func (m *unitMove) startUnit(ctx context.Context) error {
 	if err := m.warnIfDisabled(ctx); err != nil {
 		return err
 	}
-	if err := m.Start(ctx); err != nil {
+	if err := m.startWithDependents(ctx); err != nil {
 		return err
 	}
 	if !retry.Pause(ctx, m.settleTime()) {

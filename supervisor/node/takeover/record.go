@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 
+	"supd/supervisor/node/unitproxy"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/durable"
 )
@@ -44,6 +45,8 @@ type Record struct {
 	IsResident bool `json:"isResident,omitempty"`
 	// Bound are the units that have stopped with the service, and must start with it again.
 	Bound []string `json:"bound,omitempty"`
+	// Dependents are the units that have kept running without the service, and must start again if they have failed.
+	Dependents []unitproxy.Paused `json:"dependents,omitempty"`
 	// Ran means that the unit or the member was in service, so an undo starts the unit.
 	Ran  bool   `json:"ran,omitempty"`
 	Dirs []*Dir `json:"dirs,omitempty"`

@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"supd/configs/unit"
+	"supd/supervisor/node/unitproxy"
 	"supd/supervisor/sys/durable"
 	"supd/supervisor/sys/systemctl"
 	"supd/supervisor/sys/xslices"
@@ -167,10 +168,10 @@ func reloadAfter(ctx context.Context, changes ...error) error {
 // Stop stops the unit, but not the units that require it, which would otherwise stay down after the import. It fails if the unit leaves
 // processes behind, because they could write to the data while it moves.
 func (r *Record) Stop(ctx context.Context) error {
-	if err := r.noteBoundUnits(ctx); err != nil {
+	if err := r.noteDependents(ctx); err != nil {
 		return err
 	}
-	if _, err := systemctl.Run(ctx, "stop", "--job-mode=ignore-requirements", r.Service()); err != nil {
+	if err := r.insistOnStop(ctx); err != nil {
 		return err
 	}
 
@@ -186,18 +187,32 @@ func (r *Record) Stop(ctx context.Context) error {
 	return ignoreMissing(err)
 }
 
-// noteBoundUnits records the active units with BindsTo, which systemd stops together with the service in any job mode. systemd does not
-// start them again, so Start must.
-func (r *Record) noteBoundUnits(ctx context.Context) error {
+// insistOnStop repeats the stop while starts replace it. An application that restarts because it has lost its server queues such a start.
+func (r *Record) insistOnStop(ctx context.Context) error {
+	for {
+		_, err := systemctl.Run(ctx, "stop", "--job-mode=ignore-requirements", r.Service())
+		if !systemctl.IsJobCanceled(err) {
+			return err
+		}
+	}
+}
+
+// noteDependents records the units that may have to start again. systemd stops those with BindsTo together with the service
+// in any job mode, and the others can fail without it.
+func (r *Record) noteDependents(ctx context.Context) error {
 	bound, err := systemctl.Reachable(ctx, r.Service(), []string{"BoundBy"}, func(unit string) (bool, error) {
 		state, err := systemctl.Run(ctx, "show", "-P", "ActiveState", "--", unit)
 		return state == "active", err
 	})
-	if err != nil || len(bound) == 0 {
+	if err != nil {
 		return err
 	}
 	for _, unit := range bound {
 		r.Bound = xslices.AppendNew(r.Bound, unit)
+	}
+
+	if r.Dependents, err = unitproxy.AddRunningDependents(ctx, r.Dependents, r.Service()); err != nil {
+		return err
 	}
 	return r.Save()
 }
@@ -212,4 +227,11 @@ func (r *Record) Start(ctx context.Context) error {
 	}
 	r.Bound = nil
 	return r.Save()
+}
+
+// ResumeDependents tries once to start the units that have failed since Stop.
+func (r *Record) ResumeDependents(ctx context.Context) error {
+	_, err := unitproxy.Resume(ctx, r.Dependents...)
+	r.Dependents = nil
+	return errors.Join(err, r.Save())
 }

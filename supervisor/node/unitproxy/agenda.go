@@ -191,15 +191,26 @@ func (a *Agenda) note(ctx context.Context, dependent Paused) error {
 	return err
 }
 
+// AddRunningDependents adds the units that need a service to known, before a stop that leaves them running. Resume later starts those
+// that have failed without their server.
+func AddRunningDependents(ctx context.Context, known []Paused, service string) ([]Paused, error) {
+	a := Agenda{Service: service, Dependents: known}
+	err := a.noteDependents(ctx)
+	for i := range a.Dependents {
+		a.Dependents[i].IsOnlyOrdered = true
+	}
+	return a.Dependents, err
+}
+
 // startDependents tries each dependent once.
 func (a *Agenda) startDependents(ctx context.Context) error {
-	_, err := resume(ctx, a.Dependents...)
+	_, err := Resume(ctx, a.Dependents...)
 	a.Dependents = nil
 	return err
 }
 
-// resume queues the starts of the units that are still down because of supd. isAnyDue reports whether there are such units.
-func resume(ctx context.Context, paused ...Paused) (isAnyDue bool, failures error) {
+// Resume queues the starts of the units that are still down because of supd. isAnyDue reports whether there are such units.
+func Resume(ctx context.Context, paused ...Paused) (isAnyDue bool, failures error) {
 	var names []string
 	for _, p := range paused {
 		isDue, err := p.isDue(ctx)

@@ -89,7 +89,7 @@ func (u Unit) Steer(ctx context.Context, desire func() Desire) (isDeferred bool,
 			return err
 		}
 
-		isDue, err := resume(ctx, Paused{Unit: a.Service, WasEnabled: a.WasEnabled})
+		isDue, err := Resume(ctx, Paused{Unit: a.Service, WasEnabled: a.WasEnabled})
 		switch {
 		case err != nil:
 			return err

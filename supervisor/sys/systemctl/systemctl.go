@@ -30,6 +30,12 @@ func runProgram(ctx context.Context, program string, args ...string) (string, er
 	return strings.TrimSpace(string(out)), nil
 }
 
+// IsJobCanceled reports whether Run has failed because another job has replaced the one that it waited for. systemctl has no exit status
+// for that, and does not translate its messages.
+func IsJobCanceled(err error) bool {
+	return err != nil && strings.Contains(err.Error(), ": Job for ") && strings.HasSuffix(err.Error(), " canceled.")
+}
+
 // ChildEnv returns the environment for a child of a unit's main process. systemd logs a warning for each notification of a child.
 func ChildEnv() []string {
 	return slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "NOTIFY_SOCKET=") })

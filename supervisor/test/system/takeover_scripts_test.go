@@ -331,8 +331,7 @@ func TestLabUnitsResumeBehindAFailedMigration(t *testing.T) {
 	waittest.Long(t)
 	h := &manualHosts{t: t, lab: newTakeoverLab(t)}
 	h.doInLab("new", "1", "installed")
-	h.must(1, "supd init && sh ledger.sh")
-	h.must(1, "supctl convert -f /etc/systemd/system/ledger.service --volume /srv/ledger -o hcl >ledger.hcl && "+importLedger)
+	h.must(1, "supd init && sh ledger.sh && "+importLedger)
 
 	const (
 		afterLedger = "Wants=ledger.service\nAfter=ledger.service\n"
@@ -370,6 +369,34 @@ func TestLabUnitsResumeBehindAFailedMigration(t *testing.T) {
 	h.doInLab("boot", "1")
 	h.until(1, "systemctl is-active multi-user.target && systemctl is-failed api && supctl get nodes | grep -w Ready")
 	expectReturn()
+}
+
+// TestLabUnitsAreImportedBesideCrashingApplications has applications that exit as soon as the server is unavailable.
+// Their restarts cancel the import's stop of the unit, and then reach the start limit.
+func TestLabUnitsAreImportedBesideCrashingApplications(t *testing.T) {
+	waittest.Long(t)
+	h := &manualHosts{t: t, lab: newTakeoverLab(t)}
+	h.doInLab("new", "1", "installed")
+	h.must(1, "supd init && sh ledger.sh")
+
+	const client = "ExecStart=sh -c 'while pgrep -x ledger && ! ls /srv/out/stopping /srv/out/slow; do sleep 0.1; done >/dev/null 2>&1; exit 1'\n"
+	for name, text := range map[string]string{
+		"shop":   "Requires=ledger.service\nStartLimitBurst=3\n[Service]\nRestart=always\n" + client,
+		"report": "Wants=ledger.service\n[Service]\n" + client,
+		"steady": "Requires=ledger.service\n[Service]\nExecStart=sleep infinity\n",
+	} {
+		h.write(1, "/etc/systemd/system/"+name+".service", "[Unit]\nAfter=ledger.service\n"+text)
+	}
+	const steadyPID = "systemctl show -P MainPID steady"
+	h.must(1, "systemctl daemon-reload && systemctl start shop report steady && "+steadyPID+" >before")
+
+	h.must(1, "touch /srv/out/slow && systemd-run --unit import --working-directory=/root -p Type=oneshot -r --no-block "+importLedger)
+	h.until(1, "test $(systemctl show -P NRestarts shop) != 0 && systemctl is-failed report")
+	h.must(1, "rm /srv/out/slow")
+	h.until(1, "! systemctl is-active import | grep activating")
+	h.must(1, "journalctl -u import -o cat && systemctl is-active import")
+	h.until(1, "systemctl is-active shop && systemctl is-active report")
+	h.must(1, steadyPID+" | cmp - before")
 }
 
 // TestLabUnitsReachTheirStartLimit crashes a server on a host whose slow commands let the restarts escape systemd's own count.
