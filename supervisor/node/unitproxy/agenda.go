@@ -144,7 +144,7 @@ func (u Unit) editAnyAgenda(ctx context.Context, edit func(context.Context, *Age
 
 // oweStart notes that the unit is about to be down because of supd, together with the units that need it.
 func (a *Agenda) oweStart(ctx context.Context, unit unitState) error {
-	a.Start, a.WasEnabled = StartOwed, unit.isEnabled()
+	a.Start, a.WasEnabled = StartOwed, unit.isEnabled
 	return a.noteDependents(ctx)
 }
 
@@ -185,7 +185,7 @@ func (a *Agenda) note(ctx context.Context, dependent Paused) error {
 	}
 	unit, err := stateOf(ctx, dependent.Unit)
 	if unit.isWanted() && !unit.runsOnce {
-		dependent.WasEnabled = unit.isEnabled()
+		dependent.WasEnabled = unit.isEnabled
 		a.Dependents = append(a.Dependents, dependent)
 	}
 	return err
@@ -236,7 +236,7 @@ func Resume(ctx context.Context, paused ...Paused) (isAnyDue bool, failures erro
 // or may have stopped it.
 func (p Paused) isDue(ctx context.Context) (bool, error) {
 	unit, err := stateOf(ctx, p.Unit)
-	wasDisabled := p.WasEnabled && !unit.isEnabled()
+	wasDisabled := p.WasEnabled && !unit.isEnabled
 	switch {
 	case err != nil || !unit.isLoaded || wasDisabled:
 		return false, err
@@ -254,24 +254,34 @@ func (p Paused) isDue(ctx context.Context) (bool, error) {
 
 // unitState is systemd's view of a unit.
 type unitState struct {
-	active, job, file  string
-	isLoaded, runsOnce bool
+	active, job                   string
+	isLoaded, isEnabled, runsOnce bool
 }
 
 func stateOf(ctx context.Context, name string) (unitState, error) {
 	values, err := systemctl.Show(ctx, name, "ActiveState", "Job", "UnitFileState", "LoadState", "Type", "RemainAfterExit")
 	unit := unitState{
-		active: values["ActiveState"], file: values["UnitFileState"], isLoaded: values["LoadState"] == "loaded",
+		active: values["ActiveState"], isLoaded: values["LoadState"] == "loaded", isEnabled: values["UnitFileState"] == "enabled",
 		runsOnce: values["Type"] == "oneshot" && values["RemainAfterExit"] == "no",
 	}
 	if values["Job"] != "" {
 		unit.job, err = systemctl.JobOf(ctx, name)
 	}
+	if err == nil && values["UnitFileState"] == "enabled-runtime" {
+		unit.isEnabled, err = hasEnabledParent(ctx, name)
+	}
 	return unit, err
 }
 
-// isEnabled includes a unit that a generator has enabled, as Debian does for a PostgreSQL cluster whose start.conf says auto.
-func (s unitState) isEnabled() bool { return s.file == "enabled" || s.file == "enabled-runtime" }
+// hasEnabledParent is for a unit that a generator has enabled, as Debian does for a PostgreSQL cluster whose start.conf says auto.
+// systemctl disable has no effect on such a unit, so an operator disables the unit that wants it.
+func hasEnabledParent(ctx context.Context, name string) (bool, error) {
+	enabled, err := systemctl.Reachable(ctx, name, []string{"WantedBy", "RequiredBy"}, func(parent string) (bool, error) {
+		state, err := systemctl.Run(ctx, "show", "-P", "UnitFileState", "--", parent)
+		return state != "disabled" && state != "masked", err
+	})
+	return len(enabled) > 0, err
+}
 
 // isUp reports whether the unit is active or activating, which includes the pause before an automatic restart.
 func (s unitState) isUp() bool {

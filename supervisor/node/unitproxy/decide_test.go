@@ -135,14 +135,6 @@ func TestStopBySupdOwesNoStartToAUnitUnderRepair(t *testing.T) {
 	}
 }
 
-func TestAUnitThatAGeneratorEnablesCountsAsEnabled(t *testing.T) {
-	for file, want := range map[string]bool{"enabled": true, "enabled-runtime": true, "disabled": false, "masked": false} {
-		if got := (unitState{file: file}).isEnabled(); got != want {
-			t.Errorf("%s: got %t, want %t", file, got, want)
-		}
-	}
-}
-
 func TestDefaultsAreNoPolicyOfTheSetsOwn(t *testing.T) {
 	defaults := spec.Restart{Backoff: spec.Backoff{First: new(spec.DefaultBackoffFirst), Max: new(spec.DefaultBackoffMax)}, NeverOn: []int{1, 2}}
 	if !isSamePolicy(defaults, spec.Restart{NeverOn: []int{2, 1}}) {

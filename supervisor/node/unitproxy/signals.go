@@ -32,7 +32,7 @@ func (p Proxy) forwardSignals(ctx context.Context) context.Context {
 			case <-ctx.Done():
 				return
 			case received := <-signals:
-				if !slices.Contains(ownSignals, received) && p.forward(ctx, received) {
+				if !slices.Contains(ownSignals, received) && p.forward(ctx, received, untilStop.Err() != nil) {
 					stop()
 				}
 			}
@@ -42,10 +42,11 @@ func (p Proxy) forwardSignals(ctx context.Context) context.Context {
 }
 
 // forward passes a signal on, unless it stands for a stop. Both systemctl stop and systemctl kill send SIGTERM, but only a stop
-// may run the preStop hook and end the epoch, so systemd must say which one it was.
-func (p Proxy) forward(ctx context.Context, received os.Signal) (isStop bool) {
+// may run the preStop hook and end the epoch, so systemd must say which one it was. A stop sends only one, so any later SIGTERM is
+// from systemctl kill, as for a server that has refused to exit.
+func (p Proxy) forward(ctx context.Context, received os.Signal, isStopping bool) (isStop bool) {
 	number, _ := received.(syscall.Signal)
-	if number == syscall.SIGTERM {
+	if number == syscall.SIGTERM && !isStopping {
 		if state, err := systemctl.Run(ctx, "show", "-P", "ActiveState", p.Service); err != nil || state == "deactivating" {
 			return true
 		}

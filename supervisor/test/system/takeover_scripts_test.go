@@ -209,15 +209,15 @@ func TestLabUnitsOutlastMaintenance(t *testing.T) {
 	h.must(1, "rm /srv/out/slow /srv/out/stopping")
 	h.until(1, "systemctl is-active ledger && pgrep -ox ledger >after && ! cmp before after && supctl wait sts/ledger --for=healthy --timeout 5s")
 
-	// A stop outlasts the signals of systemctl kill.
+	// A stop outlasts the signals of systemctl kill, which reach a server that has refused to exit.
 	const waiter = "pgrep -f '^[^ ]*supd-keeper halt'"
-	h.must(1, "touch /srv/out/slow killed && systemctl stop --no-block ledger")
+	h.must(1, "rm -f /srv/out/signals && touch /srv/out/slow killed && systemctl stop --no-block ledger")
 	const waitsAgain = "test -e /srv/out/stopping && pid=$(" + waiter + ") && ! grep -x $pid killed && systemctl is-active ledger | grep deactivating"
 	for range 2 {
 		h.until(1, waitsAgain)
 		h.must(1, waiter+" >killed && systemctl kill ledger")
 	}
-	h.until(1, waitsAgain)
+	h.until(1, waitsAgain+" && test $(wc -l </srv/out/signals) -gt 1")
 	h.must(1, "rm /srv/out/slow && systemctl stop ledger && ! pgrep -x ledger")
 	h.must(1, "supd import --unit ledger --member ledger-0 && systemctl is-active ledger | grep -x inactive")
 	h.until(1, "supctl status | grep 'is down, because its unit has stopped or failed'")
@@ -397,6 +397,25 @@ func TestLabUnitsAreImportedBesideCrashingApplications(t *testing.T) {
 	h.must(1, "journalctl -u import -o cat && systemctl is-active import")
 	h.until(1, "systemctl is-active shop && systemctl is-active report")
 	h.must(1, steadyPID+" | cmp - before")
+}
+
+// TestLabUnitsStayDownWithADisabledParent has a unit that a generator links to its parent, as Debian's postgresql@.service is.
+// systemctl disable cannot remove that link, so an operator disables the parent.
+func TestLabUnitsStayDownWithADisabledParent(t *testing.T) {
+	waittest.Long(t)
+	h := &manualHosts{t: t, lab: newTakeoverLab(t)}
+	h.doInLab("new", "1", "installed")
+	h.must(1, "supd init && sh ledger.sh && systemctl disable ledger")
+	h.write(1, "/etc/systemd/system/parent.service", "[Service]\nRemainAfterExit=yes\nExecStart=true\n[Install]\nWantedBy=multi-user.target\n")
+	h.must(1, "systemctl add-wants --runtime parent.service ledger && systemctl enable --now parent && "+importLedger)
+
+	const drain = "supctl wait sts/ledger --for=healthy && supctl node drain h1 --wait"
+	h.must(1, "systemctl is-enabled ledger | grep -x enabled-runtime && "+drain+" && supctl node uncordon h1")
+	h.until(1, "systemctl is-active ledger")
+
+	h.must(1, drain+" && systemctl disable --now parent ledger && supctl node uncordon h1")
+	h.until(1, "supctl get members | grep UnitStopped || systemctl is-active ledger")
+	h.must(1, "! pgrep -x ledger")
 }
 
 // TestLabUnitsReachTheirStartLimit crashes a server on a host whose slow commands let the restarts escape systemd's own count.

@@ -18,7 +18,7 @@ flock -n 8 || echo "two copies ran" >>/srv/out/faults
 [ "$1" = "$2" ] || echo "host $1 got the variables of $2" >>/srv/out/faults
 if [ -n "$SUP_MEMBER" ] && [ -e /srv/out/crash ]; then echo "cannot open the ledger"; exit 1; fi
 
-trap 'while [ -e /srv/out/slow ]; do touch /srv/out/stopping; sleep 0.1; done; date +%s.%N >/srv/out/stopped; kill $!; exit 0' TERM
+trap 'echo TERM >>/srv/out/signals; while [ -e /srv/out/slow ]; do touch /srv/out/stopping; sleep 0.1; done; date +%s.%N >/srv/out/stopped; kill $!; exit 0' TERM
 echo "${SUP_MEMBER:-systemd} $(date +%s.%N)" | tee -a /srv/ledger/starts /srv/out/starts
 sleep infinity 8>&- &
 wait
