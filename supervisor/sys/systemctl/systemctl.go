@@ -59,7 +59,7 @@ func ParseProperties(text string) map[string]string {
 
 // JobOf returns what systemd is doing with a unit or is about to do, as a verb such as start. It returns "" if the unit has no job.
 func JobOf(ctx context.Context, unit string) (string, error) {
-	line, err := Run(ctx, "list-jobs", "--no-legend", "--full", "--", strings.ReplaceAll(unit, `\`, `\\`))
+	line, err := Run(ctx, "list-jobs", "--no-legend", "--full", "--", unit)
 	columns := strings.Fields(line) // ID, unit, type and state
 	if len(columns) < 3 {
 		return "", err

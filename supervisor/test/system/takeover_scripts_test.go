@@ -363,12 +363,14 @@ func TestLabUnitsResumeBehindAFailedMigration(t *testing.T) {
 	h.must(1, drain+" && systemctl stop stopped && ! systemctl restart web")
 	expectReturn()
 
-	// The drained host boots.
-	h.must(1, drain)
+	// The drained host boots. supd first sees a new application as a queued job, and its name has an escape sequence.
+	const escaped = `'web\x2dshop.service'`
+	h.must(1, drain+" && cd /etc/systemd/system && cp web.service "+escaped+" && systemctl enable "+escaped)
 	h.doInLab("off", "1")
 	h.doInLab("boot", "1")
 	h.until(1, "systemctl is-active multi-user.target && systemctl is-failed api && supctl get nodes | grep -w Ready")
 	expectReturn()
+	h.until(1, "systemctl is-active "+escaped)
 }
 
 // TestLabUnitsAreImportedBesideCrashingApplications has applications that exit as soon as the server is unavailable.
