@@ -73,7 +73,7 @@ func (r *Record) ChangeOver(ctx context.Context, p Programs) (isEnabledNow bool,
 	}
 
 	// The member used to start at every boot. From now on, only the unit starts it.
-	startsAtBoot, err := r.StartsAtBoot(ctx)
+	startsAtBoot, err := systemctl.StartsAtBoot(ctx, r.Service())
 	if err != nil {
 		return false, err
 	}

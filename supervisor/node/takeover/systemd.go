@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -60,17 +59,6 @@ func (r *Record) helperUnit(job string) string {
 
 // mounter is the unit that calls ShowPaths in the host's mount namespace, which the daemon cannot change.
 func (r *Record) mounter() string { return r.helperUnit("paths") }
-
-// StartsAtBoot reports whether the boot's target pulls the unit in. An enabled unit may only be wanted by a disabled one, as
-// Debian's PostgreSQL clusters are by postgresql.service.
-func (r *Record) StartsAtBoot(ctx context.Context) (bool, error) {
-	target, err := systemctl.Run(ctx, "show", "-P", "Id", "default.target")
-	if err != nil {
-		return false, err
-	}
-	starters, err := systemctl.Reachable(ctx, r.Service(), []string{"WantedBy", "RequiredBy"}, func(string) (bool, error) { return true, nil })
-	return slices.Contains(starters, target), err
-}
 
 // addWants makes a target want the unit of the given name and file. Unlike systemctl enable, it syncs the link, so that the unit also
 // starts after a power failure.
@@ -138,7 +126,7 @@ func (r *Record) writeDropIns(text string) error {
 func (r *Record) Unblock(ctx context.Context, p Programs) error {
 	controls, err := r.ControlsMember(ctx)
 	if controls { // systemd would otherwise take the service for running
-		err = r.Stop(ctx)
+		err = r.stopUnit(ctx)
 	}
 	if err != nil {
 		return err
@@ -165,13 +153,9 @@ func reloadAfter(ctx context.Context, changes ...error) error {
 	return err
 }
 
-// Stop stops the unit, but not the units that require it, which would otherwise stay down after the import. It fails if the unit leaves
-// processes behind, because they could write to the data while it moves.
+// Stop stops the unit's own server. It fails if the unit leaves processes behind, because they could write to the data while it moves.
 func (r *Record) Stop(ctx context.Context) error {
-	if err := r.noteDependents(ctx); err != nil {
-		return err
-	}
-	if err := r.insistOnStop(ctx); err != nil {
+	if err := r.stopUnit(ctx); err != nil {
 		return err
 	}
 
@@ -187,8 +171,12 @@ func (r *Record) Stop(ctx context.Context) error {
 	return ignoreMissing(err)
 }
 
-// insistOnStop repeats the stop while starts replace it. An application that restarts because it has lost its server queues such a start.
-func (r *Record) insistOnStop(ctx context.Context) error {
+// stopUnit stops the unit, but not the units that require it. It repeats the stop while starts replace it. An application that
+// restarts because it has lost its server queues such a start.
+func (r *Record) stopUnit(ctx context.Context) error {
+	if err := r.noteDependents(ctx); err != nil {
+		return err
+	}
 	for {
 		_, err := systemctl.Run(ctx, "stop", "--job-mode=ignore-requirements", r.Service())
 		if !systemctl.IsJobCanceled(err) {
@@ -219,8 +207,13 @@ func (r *Record) noteDependents(ctx context.Context) error {
 
 // Start starts the unit and waits for it. It then starts the units that Stop has taken down with it.
 func (r *Record) Start(ctx context.Context) error {
-	if _, err := systemctl.Run(ctx, "start", r.Service()); err != nil || len(r.Bound) == 0 {
-		return err
+	// The restarts of an application may have used up the unit's start limit. The reset fails if systemd has unloaded the unit.
+	_, resetErr := systemctl.Run(ctx, "reset-failed", r.Service())
+	if _, err := systemctl.Run(ctx, "start", r.Service()); err != nil {
+		return errors.Join(err, resetErr)
+	}
+	if len(r.Bound) == 0 {
+		return nil
 	}
 	if _, err := systemctl.Run(ctx, append([]string{"start", "--no-block", "--"}, r.Bound...)...); err != nil {
 		return err

@@ -267,20 +267,13 @@ func stateOf(ctx context.Context, name string) (unitState, error) {
 	if values["Job"] != "" {
 		unit.job, err = systemctl.JobOf(ctx, name)
 	}
+
+	// systemctl disable has no effect on a unit that a generator has enabled, as Debian does for a PostgreSQL cluster whose
+	// start.conf says auto. An operator disables the unit that wants it instead.
 	if err == nil && values["UnitFileState"] == "enabled-runtime" {
-		unit.isEnabled, err = hasEnabledParent(ctx, name)
+		unit.isEnabled, err = systemctl.StartsAtBoot(ctx, name)
 	}
 	return unit, err
-}
-
-// hasEnabledParent is for a unit that a generator has enabled, as Debian does for a PostgreSQL cluster whose start.conf says auto.
-// systemctl disable has no effect on such a unit, so an operator disables the unit that wants it.
-func hasEnabledParent(ctx context.Context, name string) (bool, error) {
-	enabled, err := systemctl.Reachable(ctx, name, []string{"WantedBy", "RequiredBy"}, func(parent string) (bool, error) {
-		state, err := systemctl.Run(ctx, "show", "-P", "UnitFileState", "--", parent)
-		return state != "disabled" && state != "masked", err
-	})
-	return len(enabled) > 0, err
 }
 
 // isUp reports whether the unit is active or activating, which includes the pause before an automatic restart.

@@ -75,6 +75,17 @@ func HasFailedDependency(ctx context.Context, unit string) (bool, error) {
 	return result == "dependency", err
 }
 
+// StartsAtBoot reports whether the boot's target pulls the unit in. An enabled unit may only be wanted by a disabled one, as
+// Debian's PostgreSQL clusters are by postgresql.service.
+func StartsAtBoot(ctx context.Context, unit string) (bool, error) {
+	target, err := Run(ctx, "show", "-P", "Id", "default.target")
+	if err != nil {
+		return false, err
+	}
+	starters, err := Reachable(ctx, unit, []string{"WantedBy", "RequiredBy"}, func(string) (bool, error) { return true, nil })
+	return slices.Contains(starters, target), err
+}
+
 // Reachable returns the units to which some properties, such as RequiredBy, lead from a unit, directly or through each other.
 // It omits the units that follow rejects, and does not continue through them.
 func Reachable(ctx context.Context, unit string, properties []string, follow func(unit string) (bool, error)) ([]string, error) {

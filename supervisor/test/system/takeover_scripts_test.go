@@ -1,6 +1,7 @@
 package system
 
 import (
+	"cmp"
 	"os"
 	"strings"
 	"testing"
@@ -377,6 +378,7 @@ func TestLabUnitsResumeBehindAFailedMigration(t *testing.T) {
 // Their restarts cancel the import's stop of the unit, and then reach the start limit.
 func TestLabUnitsAreImportedBesideCrashingApplications(t *testing.T) {
 	waittest.Long(t)
+	t.Setenv("LAB_RELEASE", cmp.Or(os.Getenv("LAB_RELEASE"), "trixie")) // the undo's race has shown only with its systemd
 	h := &manualHosts{t: t, lab: newTakeoverLab(t)}
 	h.doInLab("new", "1", "installed")
 	h.must(1, "supd init && sh ledger.sh")
@@ -399,6 +401,11 @@ func TestLabUnitsAreImportedBesideCrashingApplications(t *testing.T) {
 	h.must(1, "journalctl -u import -o cat && systemctl is-active import")
 	h.until(1, "systemctl is-active shop && systemctl is-active report")
 	h.must(1, steadyPID+" | cmp - before")
+
+	// Without After, an application starts the unit again right after the undo has stopped it.
+	h.must(1, "systemctl stop shop && systemd-run --unit eager -p Wants=ledger.service -p Restart=always -p RestartSec=0 -p StartLimitIntervalSec=0 false")
+	h.must(1, undoLedger+" && systemctl stop eager")
+	h.ledgerRunsAs(1, "systemd")
 }
 
 // TestLabUnitsStayDownWithADisabledParent has a unit that a generator links to its parent, as Debian's postgresql@.service is.
@@ -415,9 +422,16 @@ func TestLabUnitsStayDownWithADisabledParent(t *testing.T) {
 	h.must(1, "systemctl is-enabled ledger | grep -x enabled-runtime && "+drain+" && supctl node uncordon h1")
 	h.until(1, "systemctl is-active ledger")
 
+	// A job that wants the unit, such as a backup, does not start it at boot.
+	h.must(1, "systemd-run --unit backup --on-active=1d -p Wants=ledger.service true")
 	h.must(1, drain+" && systemctl disable --now parent ledger && supctl node uncordon h1")
 	h.until(1, "supctl get members | grep UnitStopped || systemctl is-active ledger")
-	h.must(1, "! pgrep -x ledger")
+	h.must(1, "! pgrep -x ledger && systemctl stop backup.timer")
+
+	// A unit that was started manually returns, although systemd unloads the application that has required it.
+	h.write(1, "/etc/systemd/system/app.service", "[Unit]\nRequires=ledger.service\nAfter=ledger.service\n[Service]\nExecStart=sleep infinity\n")
+	h.must(1, "systemctl daemon-reload && systemctl start app && "+drain+" && supctl node uncordon h1")
+	h.until(1, "systemctl is-active ledger && systemctl is-active app")
 }
 
 // TestLabUnitsReachTheirStartLimit crashes a server on a host whose slow commands let the restarts escape systemd's own count.
