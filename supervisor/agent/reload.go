@@ -147,8 +147,8 @@ func (r *runtime) reloadReport(v *state.View, obs state.Observation) (report sta
 		return report
 	}
 
-	if check := r.secrets.last; check.epoch == obs.Epoch && check.reload == r.part.ReloadRun() && !r.isReloading() {
-		report.Secrets = check.settledSecrets
+	if r.hasCheckedSecrets() && !r.isReloading() {
+		report.Secrets = r.secrets.last.settledSecrets
 	}
 	if p := r.procs[t.Processes[0].Name]; p != nil && p.pid != 0 && p.configuration.as != state.NotConfigured {
 		report.Configured, report.PendingRestart = p.configuration.as, obs.Reload.PendingRestart

@@ -293,7 +293,8 @@ func (r *runtime) observed(now time.Time) reconcile.Observed {
 	s := reconcile.Observed{
 		Now: now, GivenUp: r.givenUp, GivenUpWhy: r.givenUpWhy, Failure: r.failure, Failures: r.failures, OptionalFailure: r.optionalFailure,
 		Results: r.results, Progress: r.progress.text, ProgressLog: r.progress.log, StartedAt: r.startedAt, StartedOK: r.startedOK, Consent: r.consent,
-		Processes: make(map[string]reconcile.ObservedProcess, len(r.procs)), Late: r.late, Replicator: r.replicator, Reloading: r.isReloading(),
+		Processes: make(map[string]reconcile.ObservedProcess, len(r.procs)), Late: r.late, Replicator: r.replicator,
+		Reloading: r.isReloading() || r.undoAwaitsSecretsCheck(),
 	}
 	s.Records = xslices.Map(r.records(now), r.withheld)
 	for name, p := range r.procs {

@@ -47,8 +47,8 @@ type secretsWatch struct {
 	next    time.Time
 }
 
-// checkSecrets begins a comparison for each new exec of a process, and every secretsPeriod. It reads files, so it runs
-// outside the loop.
+// checkSecrets begins a comparison for each new exec of a process, after an undo, and every secretsPeriod. It reads files, so it
+// runs outside the loop.
 func (a *Agent) checkSecrets(ctx context.Context, r *runtime, now time.Time) {
 	w, t := &r.secrets, r.part.Template
 	isRunning := r.part.Member != nil && t != nil && len(r.procs) > 0
@@ -62,7 +62,8 @@ func (a *Agent) checkSecrets(ctx context.Context, r *runtime, now time.Time) {
 			execs[name] = p.exec
 		}
 	}
-	if now.Before(w.next) && (w.failing || maps.EqualFunc(execs, w.last.execs, reconcile.ExecID.Equal)) {
+	isCurrent := maps.EqualFunc(execs, w.last.execs, reconcile.ExecID.Equal) && !r.undoAwaitsSecretsCheck()
+	if now.Before(w.next) && (w.failing || isCurrent) {
 		return
 	}
 
@@ -94,6 +95,23 @@ func (a *Agent) checkSecrets(ctx context.Context, r *runtime, now time.Time) {
 		}
 		a.inbox.finished(j.key, c)
 	})
+}
+
+// hasCheckedSecrets reports whether the latest check has seen the files of the member's latest start or reload.
+func (r *runtime) hasCheckedSecrets() bool {
+	return r.secrets.last.epoch == r.part.Member.Epoch && r.secrets.last.reload == r.part.ReloadRun()
+}
+
+// undoAwaitsSecretsCheck reports whether an undo has restored the member's files, and no check has seen them yet. An undo also takes
+// back new secrets, and only a check makes the member due for them again. The member therefore stays on trial until then. Otherwise
+// the next member would take its turn, and a bad value would reach both. A failing check holds nothing back.
+func (r *runtime) undoAwaitsSecretsCheck() bool {
+	m, t := r.part.Member, r.part.Template
+	isUndoing := m != nil && t != nil && m.IsReloading() && m.Reload.Undone
+	if !isUndoing || !r.hasReloadedFiles() || len(t.ReloadedSecrets()) == 0 {
+		return false
+	}
+	return !r.hasCheckedSecrets() && !r.secrets.failing
 }
 
 // record stores the result of checkSecrets. After a failure, the previous result is kept.

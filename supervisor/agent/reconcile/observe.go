@@ -42,7 +42,7 @@ type Observed struct {
 	Consent spec.Consent
 	// Replicator has the results of the replication commands.
 	Replicator Replicator
-	// Reloading means that the files or hooks of a reload are outstanding, or that one of those hooks has failed.
+	// Reloading means that the node has work left for a reload or its undo, or that one of the hooks has failed.
 	Reloading bool
 }
 
