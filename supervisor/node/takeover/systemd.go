@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"supd/configs/unit"
 	"supd/supervisor/node/unitproxy"
@@ -177,9 +178,11 @@ func (r *Record) stopUnit(ctx context.Context) error {
 	if err := r.noteDependents(ctx); err != nil {
 		return err
 	}
+
+	deadline := time.Now().Add(systemctl.Patience)
 	for {
 		_, err := systemctl.Run(ctx, "stop", "--job-mode=ignore-requirements", r.Service())
-		if !systemctl.IsJobCanceled(err) {
+		if !systemctl.IsJobCanceled(err) || time.Now().After(deadline) {
 			return err
 		}
 	}
@@ -207,13 +210,8 @@ func (r *Record) noteDependents(ctx context.Context) error {
 
 // Start starts the unit and waits for it. It then starts the units that Stop has taken down with it.
 func (r *Record) Start(ctx context.Context) error {
-	// The restarts of an application may have used up the unit's start limit. The reset fails if systemd has unloaded the unit.
-	_, resetErr := systemctl.Run(ctx, "reset-failed", r.Service())
-	if _, err := systemctl.Run(ctx, "start", r.Service()); err != nil {
-		return errors.Join(err, resetErr)
-	}
-	if len(r.Bound) == 0 {
-		return nil
+	if err := systemctl.ResetAndStart(ctx, []string{r.Service()}); err != nil || len(r.Bound) == 0 {
+		return err
 	}
 	if _, err := systemctl.Run(ctx, append([]string{"start", "--no-block", "--"}, r.Bound...)...); err != nil {
 		return err

@@ -222,14 +222,7 @@ func Resume(ctx context.Context, paused ...Paused) (isAnyDue bool, failures erro
 	if len(names) == 0 {
 		return false, failures
 	}
-
-	// A unit that has failed without its server may have reached its start limit, and would then also fail the units that require it.
-	// All resets therefore precede the first start. A reset fails if systemd has unloaded the unit, and is then not needed.
-	_, resetErr := systemctl.Run(ctx, slices.Concat([]string{"reset-failed", "--"}, names)...)
-	if _, err := systemctl.Run(ctx, slices.Concat([]string{"start", "--no-block", "--"}, names)...); err != nil {
-		return true, errors.Join(failures, err, resetErr)
-	}
-	return true, failures
+	return true, errors.Join(failures, systemctl.ResetAndStart(ctx, names, "--no-block"))
 }
 
 // isDue reports whether supd should start the unit. It should not if an operator has since disabled, masked or removed the unit,

@@ -3,6 +3,7 @@ package systemctl
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -11,13 +12,16 @@ import (
 	"time"
 )
 
+// Patience limits the wait for a job, because a unit's own timeouts can be infinite.
+const Patience = time.Hour
+
 // Run runs systemctl, and returns its output.
 func Run(ctx context.Context, args ...string) (string, error) {
 	return runProgram(ctx, "systemctl", args...)
 }
 
 func runProgram(ctx context.Context, program string, args ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, time.Hour) // a unit's own timeouts can be infinite
+	ctx, cancel := context.WithTimeout(ctx, Patience)
 	defer cancel()
 
 	var complaint strings.Builder
@@ -28,6 +32,17 @@ func runProgram(ctx context.Context, program string, args ...string) (string, er
 		return "", fmt.Errorf("%s %s: %w: %s", program, strings.Join(args, " "), err, strings.TrimSpace(complaint.String()))
 	}
 	return strings.TrimSpace(string(out)), nil
+}
+
+// ResetAndStart starts units even if they have reached their start limits, as an application's restarts during an outage can cause.
+// Such a unit would also fail the units that require it, so all resets precede the first start. options are those of systemctl start.
+func ResetAndStart(ctx context.Context, units []string, options ...string) error {
+	// A reset fails if systemd has unloaded the unit, and is then not needed.
+	_, resetErr := Run(ctx, slices.Concat([]string{"reset-failed", "--"}, units)...)
+	if _, err := Run(ctx, slices.Concat([]string{"start"}, options, []string{"--"}, units)...); err != nil {
+		return errors.Join(err, resetErr)
+	}
+	return nil
 }
 
 // IsJobCanceled reports whether Run has failed because another job has replaced the one that it waited for. systemctl has no exit status
