@@ -35,6 +35,9 @@ type secretsCheck struct {
 	newSecrets      storage.NewSecrets
 	settledSecrets  string
 	hasNewPasswords bool
+	// needsRepeat means that the first check after a reload has found a changed file, which only a second one can settle. Later
+	// checks never set it, so that a file that keeps changing cannot prolong a trial forever.
+	needsRepeat bool
 
 	err error
 }
@@ -47,8 +50,8 @@ type secretsWatch struct {
 	next    time.Time
 }
 
-// checkSecrets begins a comparison for each new exec of a process, after an undo, and every secretsPeriod. It reads files, so it
-// runs outside the loop.
+// checkSecrets begins a comparison for each new exec of a process, for each delivered reload, and every secretsPeriod. It reads files,
+// so it runs outside the loop.
 func (a *Agent) checkSecrets(ctx context.Context, r *runtime, now time.Time) {
 	w, t := &r.secrets, r.part.Template
 	isRunning := r.part.Member != nil && t != nil && len(r.procs) > 0
@@ -62,7 +65,11 @@ func (a *Agent) checkSecrets(ctx context.Context, r *runtime, now time.Time) {
 			execs[name] = p.exec
 		}
 	}
-	isCurrent := maps.EqualFunc(execs, w.last.execs, reconcile.ExecID.Equal) && !r.undoAwaitsSecretsCheck()
+	c := secretsCheck{epoch: r.part.Member.Epoch, execs: execs}
+	if r.prepared != nil {
+		c.reload = r.prepared.reload
+	}
+	isCurrent := c.reload == w.last.reload && maps.EqualFunc(execs, w.last.execs, reconcile.ExecID.Equal)
 	if now.Before(w.next) && (w.failing || isCurrent) {
 		return
 	}
@@ -70,10 +77,6 @@ func (a *Agent) checkSecrets(ctx context.Context, r *runtime, now time.Time) {
 	w.busy, w.next = true, now.Add(secretsPeriod)
 	j := a.job(r, reconcile.Step{}, nil)
 	fetched := w.last.fetched
-	c := secretsCheck{epoch: j.part.Member.Epoch, execs: execs}
-	if r.prepared != nil {
-		c.reload = r.prepared.reload
-	}
 
 	a.steps.Go(func() {
 		c.overrides = j.disk.SecretOverrides()
@@ -102,8 +105,8 @@ func (r *runtime) hasCheckedSecrets() bool {
 	return r.secrets.last.epoch == r.part.Member.Epoch && r.secrets.last.reload == r.part.ReloadRun()
 }
 
-// undoAwaitsSecretsCheck reports whether an undo has restored the member's files, and no check has seen them yet. An undo also takes
-// back new secrets, and only a check makes the member due for them again. The member therefore stays on trial until then. Otherwise
+// undoAwaitsSecretsCheck reports whether an undo has restored the member's files, and their check has no result yet. An undo also takes
+// back new secrets, and only that result makes the member due for them again. The member therefore stays on trial until then. Otherwise
 // the next member would take its turn, and a bad value would reach both. A failing check holds nothing back.
 func (r *runtime) undoAwaitsSecretsCheck() bool {
 	m, t := r.part.Member, r.part.Template
@@ -111,7 +114,8 @@ func (r *runtime) undoAwaitsSecretsCheck() bool {
 	if !isUndoing || !r.hasReloadedFiles() || len(t.ReloadedSecrets()) == 0 {
 		return false
 	}
-	return !r.hasCheckedSecrets() && !r.secrets.failing
+	hasResult := r.hasCheckedSecrets() && !r.secrets.last.needsRepeat
+	return !hasResult && !r.secrets.failing
 }
 
 // record stores the result of checkSecrets. After a failure, the previous result is kept.
@@ -126,6 +130,7 @@ func (c secretsCheck) record(a *Agent, r *runtime, _ time.Time) {
 		if !c.newSecrets.OnNode || c.newSecrets == w.last.newSecrets {
 			c.settledSecrets = c.newSecrets.Stamp
 		}
+		c.needsRepeat = c.reload != w.last.reload && c.settledSecrets != c.newSecrets.Stamp
 		if c.hasNewPasswords && r.prepared != nil {
 			r.prepared.hasOldPasswords = true
 		}
