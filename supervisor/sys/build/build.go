@@ -4,7 +4,7 @@ package build
 import "runtime/debug"
 
 // release is the version of this source. The Makefile reads it, and CHANGELOG.md has a section for it.
-const release = "0.9.0"
+const release = "0.10.0"
 
 // The linker sets these (make build). After a plain go build, they are empty.
 var version, commit string

@@ -22,6 +22,7 @@ func Releases() []Release {
 		{"0.6.0", "de65b335", 306, "supd-client/4"},
 		{"0.7.0", "c2812f7b", 327, "supd-client/5"},
 		{"0.8.0", "333c511d", 336, "supd-client/5"},
+		{"0.9.0", "437bac9e", 337, "supd-client/5"},
 	}
 }
 
