@@ -120,6 +120,7 @@ func (a *app) send(ctx context.Context, c *client.Client, defs []definition.Defi
 			a.warnWithoutPool(&defs[i])
 		}
 		a.warn(&defs[i], it.Warnings)
+		a.printRisks(it.Risks)
 		if mode != sendPlan || a.isData() { // a plan in text shows them with the service
 			for _, note := range it.Notes {
 				a.notef("%s", note)

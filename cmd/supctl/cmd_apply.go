@@ -90,7 +90,7 @@ definition, 4 refused or conflict, 5 no leader, 6 timed out.`,
 	}
 	a.filesFlag(cmd, &files)
 	a.forceConflictsFlag(cmd)
-	cmd.Flags().StringSliceVar(&a.confirmed, "confirm", nil, "confirm a change that could cut `SET` off from its data, such as another image mode")
+	a.confirmFlag(cmd)
 	cmd.Flags().StringVar(&dryRunWord, "dry-run", "none", "show the result without changing anything (--dry-run=client is the same as --dry-run=server)")
 	cmd.Flag("dry-run").NoOptDefVal = "server"
 	cmd.Flags().Bool("prune", false, "")

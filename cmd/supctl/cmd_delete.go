@@ -52,6 +52,7 @@ Exit status: 0 accepted, 3 not found, 4 refused, 5 no leader, 6 timed out.`,
 	a.selectionFlags(cmd, &s)
 	cmd.Flags().Lookup("selector").Hidden = true
 	cmd.Flags().Lookup("all").Hidden = true
+	a.confirmFlag(cmd)
 	cmd.Flags().BoolVar(&ignoreMissing, "ignore-not-found", false, "do not fail if an object does not exist")
 	w.add(cmd, "the object is deleted, or the member is ready again")
 	cmd.RunE = a.doWithWait(&w, func(cmd *cobra.Command, args []string) error {

@@ -150,4 +150,5 @@ func (a *app) warnings(res client.Written) {
 	for _, w := range res.Warnings {
 		a.notef("warning: %s", w)
 	}
+	a.printRisks(res.Risks)
 }

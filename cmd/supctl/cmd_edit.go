@@ -53,6 +53,7 @@ Exit status: 0 applied or unchanged, 1 the editor failed, 2 invalid definition, 
 		}),
 	})
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "apply the change without asking for confirmation")
+	a.confirmFlag(cmd)
 	w.add(cmd, "the set is available")
 	return cmd
 }

@@ -89,6 +89,7 @@ Exit status: 0 success, 1 stalled or rolled back (with --wait), 2 an image canno
 		Args:        cobra.ExactArgs(1),
 		Annotations: map[string]string{writes: "yes", versioned: "yes"},
 	}
+	a.confirmFlag(cmd)
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show the new digests without changing anything")
 	w.add(cmd, "the rollout has finished")
 	cmd.RunE = a.doWithWait(&w, func(cmd *cobra.Command, args []string) error {

@@ -309,6 +309,7 @@ revision not found, 4 refused, 5 no leader, 6 timed out.`,
 		Annotations: map[string]string{outputs: "json yaml jsonpath", writes: "yes", versioned: "yes"},
 	}
 	cmd.Flags().Uint64Var(&to, "to-revision", 0, "revision number to roll back to, as shown by supctl rollout history")
+	a.confirmFlag(cmd)
 	w.add(cmd, "every member runs the revision and is available")
 	cmd.RunE = a.doWithWait(&w, func(cmd *cobra.Command, args []string) error {
 		if cmd.Flags().Changed("to-revision") && to == 0 {

@@ -64,6 +64,7 @@ Exit status: 0 success, 2 usage error, 4 the secret exists or the request was re
 		Annotations: map[string]string{writes: "yes"},
 	}
 	from.add(cmd)
+	a.confirmFlag(cmd)
 	cmd.RunE = a.do(func(cmd *cobra.Command, args []string) error {
 		data, err := a.secretData(from)
 		if err != nil {
@@ -96,7 +97,8 @@ func (a *app) secretUpdateCommand() *cobra.Command {
 		Long: `Set or remove keys of a secret. Its other keys are not changed. The previous values are not kept.
 
 No members are restarted. supctl status lists the members that are running with an old value,
-and supctl restart gives them the new one. A key that a set requires cannot be removed.
+and supctl restart gives them the new one. A key that a set requires cannot be removed, and
+the passphrase of an archive that has backups cannot be changed.
 
 A database keeps its passwords in its data. To change one, change it in the database first, and
 then store the same value in the secret.
@@ -107,6 +109,7 @@ Exit status: 0 success, 2 usage error, 3 not found, 4 refused or conflict, 5 no 
 		Annotations: map[string]string{writes: "yes", versioned: "yes"},
 	}
 	from.add(cmd)
+	a.confirmFlag(cmd)
 	cmd.Flags().StringArrayVar(&change.Remove, "remove", nil, "key to remove")
 	cmd.RunE = a.do(func(cmd *cobra.Command, args []string) (err error) {
 		if change.Set, err = a.secretData(from); err != nil {
@@ -188,11 +191,12 @@ func (a *app) secretListCommand() *cobra.Command {
 }
 
 func (a *app) secretDeleteCommand() *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "delete NAME",
 		Short: "Delete a secret that no set uses",
-		Long: `Delete a secret. This is refused while a set uses the secret. supctl undelete cannot restore
-a secret, but restoring a snapshot of the cluster can.
+		Long: `Delete a secret. This is refused while a set uses the secret, and if it has the passphrase of an
+archive that has backups. supctl undelete cannot restore a secret, but restoring a snapshot of
+the cluster can.
 
 Exit status: 0 success, 3 not found, 4 in use, 5 no leader.`,
 		Example:     "  supctl secret delete db",
@@ -205,6 +209,8 @@ Exit status: 0 success, 3 not found, 4 in use, 5 no leader.`,
 			})
 		}),
 	}
+	a.confirmFlag(cmd)
+	return cmd
 }
 
 func (d *describer) secret(ctx context.Context, name string) error {

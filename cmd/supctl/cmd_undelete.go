@@ -33,6 +33,7 @@ Exit status: 0 success, 3 no deleted object has that name, 4 refused (the name i
 		Args:        cobra.RangeArgs(0, 2),
 		Annotations: map[string]string{outputs: "json yaml jsonpath", writes: "yes"},
 	}
+	a.confirmFlag(cmd)
 	cmd.Flags().StringVar(&uid, "uid", "", "UID of the object to restore, if several had the same name (default: the last one deleted)")
 	cmd.RunE = a.do(func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 {

@@ -83,7 +83,7 @@ type app struct {
 	createOnly, forceConflicts bool
 	imageMode                  string // --images
 	restoreActions             map[*spec.StatefulSet]spec.RestoreAction
-	confirmed                  []string // the sets of apply --confirm
+	confirmed                  []string // the names in --confirm, for the commands that have confirmFlag
 	onlySets, recursive        bool
 	unusableSecrets            []spec.Meta       // the Secret documents that were skipped because of their values
 	withSecrets                bool              // the command reads the Secret documents in its files
@@ -340,13 +340,16 @@ func (a *app) doWithClient(f func(cmd *cobra.Command, c *client.Client, args []s
 }
 
 // warnOnce prints a warning, unless it was already printed.
-func (a *app) warnOnce(text string) {
+func (a *app) warnOnce(text string) { a.noteOnce("warning: " + text) }
+
+// noteOnce prints a line on standard error, unless it was already printed.
+func (a *app) noteOnce(line string) {
 	if a.warned == nil {
 		a.warned = map[string]bool{}
 	}
-	if !a.warned[text] {
-		a.warned[text] = true
-		a.notef("warning: %s", text)
+	if !a.warned[line] {
+		a.warned[line] = true
+		a.notef("%s", line)
 	}
 }
 
@@ -355,10 +358,11 @@ func (a *app) warningsOnce(res client.Written) {
 	for _, w := range res.Warnings {
 		a.warnOnce(w)
 	}
+	a.printRisks(res.Risks)
 }
 
 func (a *app) writeOptions() client.WriteOptions {
-	return client.WriteOptions{IfVersion: a.ifVersion, Reason: a.reason}
+	return client.WriteOptions{IfVersion: a.ifVersion, Reason: a.reason, Confirm: a.confirmed}
 }
 
 // dryRunOptions is writeOptions for a request that may be a dry run.

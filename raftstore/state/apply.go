@@ -165,6 +165,7 @@ func (t *tx) removeMember(m *Member) {
 // saveSet stores a set with a new resourceVersion. Every change of a definition passes through here, so this is where the records
 // of backups, the archive and replication are brought in line with that definition.
 func (t *tx) saveSet(s *Set) {
+	t.noteLeftArchive(s)
 	t.followBackups(s)
 	t.followArchive(s)
 	if s.Spec.Failover == nil {

@@ -147,6 +147,8 @@ const (
 	HeldBackups
 	// CopiesOfSeveralUsers lets a move keep each file's owner. An older destination would give all files to one.
 	CopiesOfSeveralUsers
+	// LeftArchives records Secret.LeftArchive.
+	LeftArchives
 
 	featureCount
 )
@@ -226,6 +228,7 @@ var features = [featureCount]struct {
 	SeparateSecretReloads:   {"DropMember mayReturn", "0.9.0"},
 	HeldBackups:             {"DropMember mayReturn", "0.9.0"},
 	CopiesOfSeveralUsers:    {"DropMember mayReturn", "0.9.0"},
+	LeftArchives:            {"DropMember mayReturn", "0.9.0"},
 }
 
 // featureFields has the least Level.Fields for each Feature. It is computed once, because the planner asks often.

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
@@ -17,6 +18,8 @@ import (
 type Secret struct {
 	Meta   spec.Meta              `json:"meta"`
 	Values map[string]SecretValue `json:"values"`
+	// LeftArchive is the last archive that a set has left behind, and that is encrypted with the present passphrase, or "".
+	LeftArchive string `json:"leftArchive,omitempty"`
 }
 
 // SecretValue is the encrypted value of one key. Sealed stays the same until the value changes, and Version counts the changes.
@@ -186,6 +189,10 @@ func (c *PutSecret) apply(t *tx) *spec.Error {
 		}
 	}
 
+	if next.Values[spec.PassphraseKey] == old.Values[spec.PassphraseKey] {
+		next.LeftArchive = old.LeftArchive
+	}
+
 	removed := xslices.Filter(old.Keys(), func(k string) bool { _, kept := c.Sealed[k]; return !kept })
 	if err := t.checkKeysUnused(c.Namespace, c.Name, removed); err != nil {
 		return err
@@ -274,6 +281,7 @@ func (v *View) restoredSecrets(s *View) (out []*Secret) {
 		next, had := *old, 0
 		if now := v.Secret(old.Meta.Namespace, old.Meta.Name); now != nil {
 			next.Meta = now.Meta
+			next.LeftArchive = cmp.Or(now.LeftArchive, old.LeftArchive)
 			next.Values = maps.Clone(old.Values)
 			had = len(now.Values)
 			maps.Copy(next.Values, now.Values)

@@ -28,6 +28,8 @@ const (
 	HeaderError = "X-Supd-Error"
 	// HeaderWarning carries one warning about a definition or a read. It may be repeated.
 	HeaderWarning = "X-Supd-Warning"
+	// HeaderRisk carries one Risk of a dry run or of a confirmed write, as JSON. It may be repeated.
+	HeaderRisk = "X-Supd-Risk"
 	// HeaderTimestamps confirms that log lines have timestamps. Release 0.1.0 ignores a request for them.
 	HeaderTimestamps = "X-Supd-Timestamps"
 	// HeaderRedacted confirms that a log is redacted. Releases up to 0.7.0 ignore a request for that.
@@ -222,6 +224,8 @@ type Preview struct {
 	// Waits are the conditions that the set would still be waiting for at the end.
 	Waits    []spec.Wait `json:"waits"`
 	Warnings []string    `json:"warnings"`
+	// Risks must be confirmed when the change is made.
+	Risks []Risk `json:"risks,omitempty"`
 	// Obstacles are the reasons why a drain could never finish.
 	Obstacles []string `json:"obstacles,omitempty"`
 	// Truncated means that Steps was cut off at a limit.

@@ -18,6 +18,8 @@ type (
 	Rollout            = api.Rollout
 	RolloutRevision    = api.RolloutRevision
 	ReleaseRequest     = api.ReleaseRequest
+	Risk               = api.Risk
+	RiskReason         = api.RiskReason
 	ConfirmRequest     = api.ConfirmRequest
 	StoppingRequest    = api.StoppingRequest
 	Usage              = api.Usage
@@ -92,6 +94,7 @@ const (
 	HeaderName            = api.HeaderName
 	HeaderNamespaces      = api.HeaderNamespaces
 	HeaderError           = api.HeaderError
+	HeaderRisk            = api.HeaderRisk
 	HeaderWarning         = api.HeaderWarning
 	HeaderTimestamps      = api.HeaderTimestamps
 	HeaderUndo            = api.HeaderUndo

@@ -86,6 +86,8 @@ type Applied struct {
 	Object   json.RawMessage `json:"object,omitempty"`
 	Plan     *Preview        `json:"plan,omitempty"`
 	Warnings []string        `json:"warnings,omitempty"`
+	// Risks are those of a dry run, or those that the write has confirmed.
+	Risks []Risk `json:"risks,omitempty"`
 	// Notes name the addresses and node ports that a service opens or closes.
 	Notes []string    `json:"notes,omitempty"`
 	Error *spec.Error `json:"error,omitempty"`

@@ -81,14 +81,14 @@ func (c *Client) tryItem(ctx context.Context, req ApplyRequest, it ApplyItem, o 
 		return Applied{}, err
 	}
 	object, err := json.Marshal(p.Object)
-	return Applied{Result: p.Result, Object: object, Plan: p, Warnings: p.Warnings}, err
+	return Applied{Result: p.Result, Object: object, Plan: p, Warnings: p.Warnings, Risks: p.Risks}, err
 }
 
 func (c *Client) putItem(ctx context.Context, it ApplyItem, o WriteOptions) (Applied, error) {
 	object, r, m := it.Object()
 	var stored json.RawMessage
 	w, err := c.write(ctx, call{method: http.MethodPut, path: r.ObjectPath(m.Namespace, m.Name), body: object, idempotent: true, longer: pinTimeOf(it.StatefulSet)}, o, &stored)
-	return Applied{Result: w.Result, Index: w.Index, Object: stored, Warnings: w.Warnings}, err
+	return Applied{Result: w.Result, Index: w.Index, Object: stored, Warnings: w.Warnings, Risks: w.Risks}, err
 }
 
 // PreviewOf returns a preview request for a set that includes the Programs and namespace rules of req.

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"supd/supervisor/api"
 	"supd/supervisor/spec"
 )
 
@@ -46,7 +47,7 @@ type WriteOptions struct {
 	DryRun bool
 	// AcceptUnhealthy names the members that a scale-down may treat as lost.
 	AcceptUnhealthy []string
-	// Confirm names the sets for which a change that could cut them off from their data is confirmed.
+	// Confirm accepts the risks of a write. It has the Name of each Risk, which a dry run returns.
 	Confirm []string
 	// Offline keeps a preview from contacting a registry.
 	Offline bool
@@ -145,13 +146,15 @@ func (c *Client) write(ctx context.Context, k call, o WriteOptions, out any) (Wr
 	if a.repeated && !o.DryRun && a.header.Get(HeaderResult) == Unchanged {
 		a.header.Add(HeaderWarning, "the response to an earlier attempt was lost, so that attempt may already have made the change")
 	}
+	risks, err := api.RisksIn(a.header)
 	return Written{
+		Risks:     risks,
 		Result:    a.header.Get(HeaderResult),
 		Index:     a.index(),
 		Warnings:  a.header.Values(HeaderWarning),
 		Undo:      a.header.Get(HeaderUndo),
 		UndoUntil: a.header.Get(HeaderUndoUntil),
-	}, nil
+	}, err
 }
 
 // writeObject sends a write and decodes the object in the response.

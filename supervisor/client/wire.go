@@ -11,6 +11,8 @@ type Written struct {
 	Result   string
 	Index    uint64
 	Warnings []string
+	// Risks are those of a dry run, or those that the write has confirmed.
+	Risks []Risk
 	// Undo is the command that reverts the write, if there is one. UndoUntil is the deadline for running it.
 	Undo, UndoUntil string
 }

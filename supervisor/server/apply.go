@@ -129,6 +129,7 @@ func (s *Server) putOne(w http.ResponseWriter, r *http.Request, it client.ApplyI
 func answerPut(w http.ResponseWriter, p *put, out client.ApplyAnswer) error {
 	warn(w, out.Items[0].Warnings...)
 	warn(w, out.Items[0].Notes...)
+	w.Header()[api.HeaderRisk] = p.head.Values(api.HeaderRisk)
 	switch {
 	case out.Error != nil:
 		return out.Error
@@ -204,8 +205,14 @@ func (s *Server) putAll(r *http.Request, puts []*put, plan bool) (client.ApplyAn
 			}
 		}
 
+		risks, err := api.RisksIn(p.head)
+		if err != nil {
+			return out, err
+		}
+		one.Risks = risks
 		one.Warnings = p.head.Values(api.HeaderWarning)
 		if one.Plan != nil {
+			one.Plan.Risks = risks
 			one.Plan.Warnings = append(one.Plan.Warnings, one.Warnings...)
 		}
 	}
@@ -227,14 +234,23 @@ func (s *Server) checkAll(r *http.Request, before *state.View, puts []*put, plan
 		if cmd, isSet := p.entry.Cmd.(*state.PutSet); err == nil && isSet && preview.FormsSecondCluster(after, cmd) {
 			err = refused(spec.ReasonSecondCluster, "cannot create statefulset %s: %s", cmd.Name, preview.SecondCluster)
 		}
-		needsTrial := len(puts) > 1 || flag(r, "dryRun") || p.forwards() // the log itself checks any other single write
-		if err == nil && p.entry.Cmd != nil && needsTrial {
-			after, err = p.try(after, &conflicts, plan)
+
+		next := after
+		switch needsTrial := len(puts) > 1 || flag(r, "dryRun") || p.forwards(); {
+		case err != nil || p.entry.Cmd == nil:
+		case needsTrial:
+			next, err = p.try(after, &conflicts, plan)
+		default: // the log itself checks any other single write
+			next, _ = after.Apply(after.Index+1, p.entry)
+		}
+		if err == nil && p.entry.Cmd != nil {
+			err = s.confirmChange(p, r, "change "+p.kind.word+" "+p.meta.Name, after, next, p.entry.Cmd)
 		}
 		if err != nil {
 			p.res.Err = asError(err)
 			return after, false
 		}
+		after = next
 	}
 	return after, true
 }

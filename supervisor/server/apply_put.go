@@ -44,7 +44,7 @@ func newPut(it client.ApplyItem, checker *template.Checker) *put {
 	return &put{ApplyItem: it, kind: k, meta: m, checker: checker, head: http.Header{}, pinned: map[string]spec.Image{}}
 }
 
-// Header holds the warnings about this definition.
+// Header holds the warnings about this definition, and its risks.
 func (p *put) Header() http.Header { return p.head }
 
 // commandOf validates a definition and builds the command that stores it.

@@ -67,7 +67,7 @@ func TestEtcdProbesWorkWithOlderPackages(t *testing.T) {
 	n.Form(1)
 	check := func(image, path, want string) {
 		t.Helper()
-		set := setOfImage(spec.Exec{Image: image})
+		set := setOfImage(disposable(image))
 		request := &spec.HTTPGet{Path: path, Port: "2379"}
 		set.Spec.Processes[0].Readiness = &spec.Probe{HTTP: request}
 		tpl, problems := server.PrepareSet(n.View(), set, noPrograms)

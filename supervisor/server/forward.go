@@ -150,8 +150,10 @@ func copyAnswer(ctx context.Context, w http.ResponseWriter, resp *http.Response)
 			w.Header().Set(h, v)
 		}
 	}
-	for _, v := range resp.Header.Values(api.HeaderWarning) {
-		w.Header().Add(api.HeaderWarning, v)
+	for _, h := range []string{api.HeaderWarning, api.HeaderRisk} {
+		for _, v := range resp.Header.Values(h) {
+			w.Header().Add(h, v)
+		}
 	}
 
 	if isShort(resp.ContentLength) {

@@ -18,7 +18,7 @@ func (s archivedWeb) putS3Secret(others map[string]string) string {
 	for key, value := range others {
 		secret.Data[key] = []byte(value)
 	}
-	out, err := s.api.Apply(s.t.Context(), client.ApplyRequest{Items: []client.ApplyItem{{Secret: secret}}}, client.WriteOptions{})
+	out, err := s.api.Apply(s.t.Context(), client.ApplyRequest{Items: []client.ApplyItem{{Secret: secret}}}, client.WriteOptions{Confirm: []string{"s3"}}) // a misspelled passphrase is also a risk
 	if err != nil {
 		s.t.Fatal(err)
 	}

@@ -100,23 +100,6 @@ func pullSecretWarnings(v *state.View, in *spec.StatefulSet) (warnings []spec.Pr
 	return warnings
 }
 
-// confirmRisks refuses changes that could cut a set off from its data, unless the request confirms them or only previews them.
-func confirmRisks(w warningSink, r *http.Request, set string, risks []spec.Problem) error {
-	if len(risks) == 0 {
-		return nil
-	}
-	if !flag(r, "dryRun") && !slices.Contains(strings.Split(r.URL.Query().Get("confirm"), ","), set) {
-		return refused("NotConfirmed", "cannot update statefulset %s: %s. To apply the change anyway, add --confirm %[1]s", set, risks[0].Message)
-	}
-	for _, risk := range risks {
-		if flag(r, "dryRun") {
-			risk.Message += ". Applying this change requires --confirm " + set
-		}
-		warn(w, risk.String())
-	}
-	return nil
-}
-
 // updateImages stores a set again, with the digests that its image names have now.
 func (s *Server) updateImages(w http.ResponseWriter, r *http.Request) error {
 	version, err := ifVersion(r)

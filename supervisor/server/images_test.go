@@ -19,6 +19,11 @@ func setOfImage(e spec.Exec) *spec.StatefulSet {
 	return s
 }
 
+// disposable returns a container of an image that needs no volume.
+func disposable(image string) spec.Exec {
+	return spec.Exec{Image: image, Env: spec.Env{{Name: builtin.EphemeralVariable, Value: "true"}}}
+}
+
 func TestProblemsOfImages(t *testing.T) {
 	t.Parallel()
 	n := servertest.New("node-1")
@@ -36,7 +41,7 @@ func TestProblemsOfImages(t *testing.T) {
 		{exec: spec.Exec{Image: "broken:1"}, want: `image: in the Program for "broken:1", command[1]:`, errors: 1},
 		{exec: spec.Exec{Image: "redis", Env: spec.Env{{Name: "A", Value: "${nothing}"}}}, want: "processes[0].env[0].value", errors: 1},
 		{exec: spec.Exec{Image: "redis", Env: spec.Env{{Name: "REDIS_PASSWORD"}}}, want: "ignores REDIS_PASSWORD"},
-		{exec: spec.Exec{Image: "postgres", Mounts: []spec.Mount{{Volume: "dir", MountPath: "/pg"}}}, want: "no volume is mounted"},
+		{exec: spec.Exec{Image: "postgres", Mounts: []spec.Mount{{Volume: "dir", MountPath: "/pg"}}}, want: "postgres has no volume", errors: 1},
 		{exec: spec.Exec{Image: "bitnami/redis:7"}, want: "supctl images redis --name bitnami/redis", errors: 1},
 		{exec: spec.Exec{Image: "example.org/redis", Mounts: []spec.Mount{{Volume: "dir", MountPath: "/bitnami/redis"}}}, want: "Bitnami", errors: 1},
 	} {
@@ -78,7 +83,7 @@ func TestNewSupdKeepsRevisions(t *testing.T) {
 		if got := apply(); got != tpl.Hash() {
 			t.Errorf("stored with a built-in Program: %t: revision %s became %s, want it unchanged", then != nil, tpl.Hash(), got)
 		}
-		set.Spec.Processes[0].Args = []string{"--appendonly", "yes"}
+		set.Spec.Processes[0].Args = []string{"--maxmemory", "1gb"}
 		if apply() == tpl.Hash() {
 			t.Errorf("stored with a built-in Program: %t: a changed definition kept the old revision", then != nil)
 		}

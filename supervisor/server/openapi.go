@@ -17,7 +17,7 @@ var parameterHelp = map[string]string{
 	"If-None-Match":   "With the value *, create the object only if it does not exist.",
 	"acceptUnhealthy": "Unhealthy members that do not block the request, as names separated by commas.",
 	"action":          "The action to preview. This parameter is required.",
-	"confirm":         "The sets for which a change of the image mode, or a mount over an image's data, is confirmed, as names separated by commas.",
+	"confirm":         "The names that confirm the risks of the request, separated by commas. A dry run lists the risks.",
 	"image":           "The name of a loaded image, as NAME:TAG.",
 	"offline":         "Do not contact a registry. A placeholder stands in for each new image.",
 	"after":           "With watch, send only the changes after this Raft log index.",

@@ -95,6 +95,9 @@ func (s *Server) answerSetPlan(w http.ResponseWriter, r *http.Request, v *state.
 		return refusal
 	}
 	after, _ := v.Apply(v.Index+1, e) // the preview has shown that it is accepted
+	if out.Risks, err = s.risksOf(v, after, cmd); err != nil {
+		return err
+	}
 	out.Warnings = append(out.Warnings, preview.SizeWarnings(v, after, set.Meta.Namespace, set.Meta.Name)...)
 	out.Warnings = append(out.Warnings, preview.DataWarnings(v, after, set.Meta.Namespace, set.Meta.Name, s.opts.Now().Add(s.opts.TrashKeep))...)
 	return answerPlan(w, s.readingOf(v), out)

@@ -124,7 +124,7 @@ func TestApplyWarnsAboutAVersionOnlyIfItDiffersFromTheTag(t *testing.T) {
 		"mariadb:11.4":  "the image mariadb:11.4 asks for version 11.4, but node-1 has 11.8.3",
 		"memcached:1.6": "until you provide program memcached. To install the software, run on each node: dnf install memcached",
 	} {
-		request := client.ApplyRequest{Plan: true, Items: []client.ApplyItem{{StatefulSet: setOfImage(spec.Exec{Image: image})}}}
+		request := client.ApplyRequest{Plan: true, Items: []client.ApplyItem{{StatefulSet: setOfImage(disposable(image))}}}
 		out, err := api.Apply(t.Context(), request, client.WriteOptions{DryRun: true})
 		if err != nil {
 			t.Fatal(err)

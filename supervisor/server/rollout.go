@@ -10,7 +10,6 @@ import (
 	"supd/supervisor/api"
 	"supd/supervisor/core/explain"
 	"supd/supervisor/core/preview"
-	"supd/supervisor/core/resolve"
 	"supd/supervisor/spec"
 )
 
@@ -69,9 +68,6 @@ func (s *Server) undoRollout(w http.ResponseWriter, r *http.Request) error {
 	if err := s.checkUndoSecrets(w, r, v, set, rev); err != nil {
 		return err
 	}
-	if latest := v.Revision(set.Meta.Namespace, set.Meta.Name, set.Revision); latest != nil {
-		warn(w, resolve.UndoWarnings(latest.Template, rev.Template)...)
-	}
 	if v.HasFailed(set, rev) {
 		warn(w, fmt.Sprintf("revision %d has not worked on any member, so this rollback may fail too. To list the revisions, run: %s",
 			rev.Number, spec.WithNamespace("supctl rollout history "+set.Meta.Name, set.Meta.Namespace)))
@@ -80,7 +76,11 @@ func (s *Server) undoRollout(w http.ResponseWriter, r *http.Request) error {
 	if version == 0 && in.ToRevision == 0 {
 		version = set.Meta.ResourceVersion // every change may alter which revision is the previous one
 	}
-	return s.proposeRollout(w, r, &state.UndoRollout{Namespace: set.Meta.Namespace, Name: set.Meta.Name, Revision: rev.Hash, IfVersion: version, UID: newUID()})
+	cmd := &state.UndoRollout{Namespace: set.Meta.Namespace, Name: set.Meta.Name, Revision: rev.Hash, IfVersion: version, UID: newUID()}
+	if err := s.confirmCommand(w, r, "roll back statefulset "+set.Meta.Name, cmd); err != nil {
+		return err
+	}
+	return s.proposeRollout(w, r, cmd)
 }
 
 // proposeRollout proposes cmd and responds with the set's rollout.

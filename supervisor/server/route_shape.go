@@ -91,21 +91,21 @@ func routeShapes() map[string]shape {
 		"DELETE " + ns + "/programs/{name}": {parameters: "If-Match"},
 		"GET " + ns + "/tls/ca":             {out: returns[api.CA]()},
 		"GET " + ns + "/deleted":            {out: returns[spec.List[api.Deleted]]()},
-		"POST " + ns + "/undelete":          {in: typeOf[api.UndeleteRequest](), out: returnsStored[spec.StatefulSet]()},
+		"POST " + ns + "/undelete":          {in: typeOf[api.UndeleteRequest](), out: returnsStored[spec.StatefulSet](), parameters: "confirm"},
 
 		"GET /v1/images":                 {out: returns[spec.List[api.Image]]()},
 		"GET " + ns + "/images":          {out: returns[spec.List[api.Image]]()},
 		"POST " + ns + "/images":         {out: returns[spec.List[api.Image]](), parameters: "image"},
 		"DELETE " + ns + "/images":       {parameters: "image"},
-		"POST " + set + "/update-images": {out: returnsStored[spec.StatefulSet](), parameters: "If-Match"},
+		"POST " + set + "/update-images": {out: returnsStored[spec.StatefulSet](), parameters: "If-Match confirm"},
 
 		"PUT " + webhookPath:            putShape[spec.Webhook](""),
 		"DELETE " + webhookPath:         {parameters: "If-Match"},
 		"POST " + webhookPath + "/test": {out: returns[api.WebhookAnswer]()},
 
-		"PUT " + secret:            putShape[spec.Secret](""),
-		"POST " + secret + "/keys": {in: typeOf[api.SecretChange](), out: returnsStored[spec.Secret](), parameters: "If-Match"},
-		"DELETE " + secret:         {parameters: "If-Match"},
+		"PUT " + secret:            putShape[spec.Secret]("confirm"),
+		"POST " + secret + "/keys": {in: typeOf[api.SecretChange](), out: returnsStored[spec.Secret](), parameters: "If-Match confirm"},
+		"DELETE " + secret:         {parameters: "If-Match confirm"},
 
 		"PUT " + set:           putShape[spec.StatefulSet]("acceptUnhealthy confirm"),
 		"DELETE " + set:        {parameters: "If-Match"},
@@ -129,7 +129,7 @@ func routeShapes() map[string]shape {
 		"GET " + set + "/rollout":           {out: returns[api.Rollout]()},
 		"POST " + set + "/rollout/pause":    {out: returnsStored[api.Rollout](), parameters: "If-Match"},
 		"POST " + set + "/rollout/resume":   {out: returnsStored[api.Rollout](), parameters: "If-Match"},
-		"POST " + set + "/rollout/undo":     {optionalIn: typeOf[api.UndoRequest](), out: returnsStored[api.Rollout](), parameters: "If-Match"},
+		"POST " + set + "/rollout/undo":     {optionalIn: typeOf[api.UndoRequest](), out: returnsStored[api.Rollout](), parameters: "If-Match confirm"},
 
 		"GET " + member + "/plan":         {out: returns[api.Preview](), parameters: "action"},
 		"GET " + member + "/starts":       {out: returns[spec.List[api.Start]]()},

@@ -154,11 +154,11 @@ func (s *Server) secretCommand(r *http.Request, v *state.View, p *put) (state.Co
 	return cmd, nil
 }
 
-// keepRequiredKeys adds to a secret the stored keys that it omits and that a set still requires. Otherwise files that
-// rename a key and its reference together could never be applied.
+// keepRequiredKeys adds to a secret the stored keys that it omits and that a set or an archive still requires. Otherwise files
+// that rename a key and its reference together could never be applied, and new credentials would remove a passphrase.
 func (s *Server) keepRequiredKeys(v *state.View, p *put, stored map[string]state.SecretValue) error {
 	ns, name := p.meta.Namespace, p.meta.Name
-	required, kept := v.RequiredSecretKeys(ns, name), maps.Clone(stored)
+	required, kept := usersOfKeys(v, ns, name), maps.Clone(stored)
 	maps.DeleteFunc(kept, func(key string, _ state.SecretValue) bool {
 		_, given := p.Secret.Data[key]
 		return given || required[key] == ""
@@ -169,10 +169,27 @@ func (s *Server) keepRequiredKeys(v *state.View, p *put, stored map[string]state
 	}
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		p.Secret.Data[key] = values[key].Value
-		warn(p, "key "+key+" of secret "+name+" is kept because statefulset "+required[key]+" still uses it. "+
-			"To remove the key, apply the secret again when no member uses the key")
+		warn(p, "key "+key+" of secret "+name+" is kept because "+required[key]+" still uses it. "+
+			"To remove the key, apply the secret again when nothing uses the key")
 	}
 	return refuseProblems(p, "secret "+name, spec.ValidateSecret(p.Secret)) // the kept keys count toward the limits
+}
+
+// usersOfKeys names a set or an archive for each key of a secret that one of them needs.
+func usersOfKeys(v *state.View, ns, name string) map[string]string {
+	users := map[string]string{}
+	if archive := v.ArchiveEncryptedBy(ns, name); archive != "" {
+		users[spec.PassphraseKey] = "the archive in " + archive
+	}
+	for set := range v.Sets(ns) {
+		if a := set.Spec.Archive; a != nil && a.Secret == name {
+			users[spec.PassphraseKey] = "the archive of statefulset " + set.Meta.Name
+		}
+	}
+	for key, set := range v.RequiredSecretKeys(ns, name) {
+		users[key] = "statefulset " + set
+	}
+	return users
 }
 
 func (s *Server) deleteSecret(w http.ResponseWriter, r *http.Request) error {
@@ -180,7 +197,11 @@ func (s *Server) deleteSecret(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	_, res, err := s.propose(r, &state.DeleteSecret{Namespace: r.PathValue("ns"), Name: r.PathValue("name"), IfVersion: version})
+	cmd := &state.DeleteSecret{Namespace: r.PathValue("ns"), Name: r.PathValue("name"), IfVersion: version}
+	if err := s.confirmCommand(w, r, "delete secret "+cmd.Name, cmd); err != nil {
+		return err
+	}
+	_, res, err := s.propose(r, cmd)
 	if err != nil {
 		return err
 	}

@@ -68,6 +68,9 @@ func (s *Server) undelete(w http.ResponseWriter, r *http.Request) error {
 	}
 
 	cmd := &state.Undelete{Kind: kind, Namespace: ns, Name: in.Name, UID: in.UID}
+	if err := s.confirmCommand(w, r, "undelete "+in.Name, cmd); err != nil {
+		return err
+	}
 	before := s.opts.Store.View()
 	v, res, err := s.propose(r, cmd)
 	if err != nil {

@@ -65,16 +65,6 @@ func TestChangeWarnsAboutItsEffectOnData(t *testing.T) {
 	expectWarning(t, "scale up", w, "web-2 will start with new, EMPTY volumes", "supctl volume undo-release data-web-2."+uid)
 	n.Settle()
 
-	renamed := deleting(3)
-	renamed.Spec.Volumes[0].Name = "store"
-	expectWarning(t, "a renamed volume", put(renamed), "volume data appears to have been renamed to store", "EMPTY", "retained in data-web-0, data-web-1, data-web-2", "supctl rollout undo web")
-	dropped := deleting(3)
-	dropped.Spec.Volumes = nil
-	expectWarning(t, "a volume left out", put(dropped), "store was removed from the definition", "retained in store-web-0, store-web-1, store-web-2")
-	// The data is used again. The only warning is about the fence, which the members had while they had no volumes.
-	if w := put(deleting(3)); len(w.Warnings) != 1 || !strings.HasPrefix(w.Warnings[0], "spec.onNodeLoss: Keep takes effect") {
-		t.Errorf("restoring the old volume name warns %q, want only the warning about onNodeLoss", w.Warnings)
-	}
 	more := deleting(3)
 	more.Spec.Volumes = append(more.Spec.Volumes, spec.VolumeSpec{Name: "log"})
 	expectWarning(t, "another volume", put(more), "log is new", "an empty directory for it the next time it starts (log-web-0, log-web-1, log-web-2)")

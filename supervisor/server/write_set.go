@@ -49,11 +49,7 @@ func (s *Server) checkSet(w warningSink, r *http.Request, v *state.View, p *put,
 		return nil, err
 	}
 
-	images := resolve.ImagesOf(v, &in, programs, authorOf(r))
-	if err := confirmRisks(w, r, in.Metadata.Name, images.Risks(tpl)); err != nil {
-		return nil, err
-	}
-	tpl, changed := images.Settle(tpl)
+	tpl, changed := resolve.ImagesOf(v, &in, programs, authorOf(r)).Settle(tpl)
 	warn(w, changed...)
 	warn(w, preview.ArchiveWarnings(v.Set(in.Metadata.Namespace, in.Metadata.Name), &in.Spec)...)
 	cmd := &state.PutSet{
@@ -454,6 +450,9 @@ func (s *Server) previewSet(w http.ResponseWriter, r *http.Request) error {
 	}
 
 	after, _ := v.Apply(v.Index+1, e)
+	if out.Risks, err = s.risksOf(v, after, cmd); err != nil {
+		return err
+	}
 	s.warnData(w, v, after, cmd.Namespace, cmd.Name)
 	warn(w, explain.PlacementWarnings(after, cmd.Namespace, cmd.Name)...)
 	warn(w, preview.RepairWarnings(v, after, cmd.Namespace, cmd.Name)...)

@@ -111,6 +111,9 @@ func (s *Server) ask(ctx context.Context, c *snapshot, q url.Values) *question {
 		k.Plan, err = s.opts.Client.PlanAction(ctx, a.resource, o.namespace, o.name, o.Action)
 	}
 	k.Fields["version"] = strconv.FormatUint(version, 10)
+	if err == nil && k.Plan != nil && len(k.Plan.Risks) > 0 {
+		k.Confirm = k.Plan.Risks[0].Name // the daemon refuses the action if another risk needs another name
+	}
 	if err != nil {
 		k.Plan, k.Err = nil, err
 	} else if !c.who.Role.Includes(spec.RoleOperator) {
@@ -166,6 +169,9 @@ func (s *Server) act(ctx context.Context, form url.Values) (outcome, error) {
 		return outcome{}, fmt.Errorf("no changes were made because %s was modified after this dialog opened. Review the updated plan and confirm again", o.ref)
 	}
 
+	if typed := form.Get("confirm"); typed != "" {
+		o.options.Confirm = []string{typed}
+	}
 	if a.conditional {
 		o.options.IfVersion = version
 	}

@@ -81,11 +81,10 @@ func ArchiveEncryption(v *state.View, s *state.Set) *bool {
 	overrides := func(m *state.Member) bool {
 		return slices.ContainsFunc(m.Seen.SecretOverrides, func(override string) bool { return spec.Covers(override, file) })
 	}
-	secret := v.Secret(ns, name)
-	if secret == nil || slices.ContainsFunc(v.SetMembers(ns, s.Meta.Name), overrides) {
+	if v.Secret(ns, name) == nil || slices.ContainsFunc(v.SetMembers(ns, s.Meta.Name), overrides) {
 		return nil
 	}
-	return new(!secret.Values[spec.PassphraseKey].IsEmpty())
+	return new(v.HasPassphrase(ns, name))
 }
 
 // HasRecentGap reports whether a check has found a gap in one of the set's lineages within the last day.

@@ -19,22 +19,17 @@ func ArchiveWarnings(old *state.Set, next *spec.StatefulSetSpec) []string {
 	}
 
 	was, is := old.Spec.Archive, next.Archive
-	left := "The backups in " + archivePath(old, was) + " stay and can still be restored, but supd no longer checks or deletes them"
+	left := "The backups in " + old.ArchivePath() + " stay and can still be restored, but supd no longer checks or deletes them"
 	switch {
 	case is == nil:
 		return []string{"the set will no longer be archived. " + left}
 	case is.To != was.To:
-		return []string{"the archive starts over in " + archivePath(old, is) + ", with a new lineage and a new base backup. " + left}
+		return []string{"the archive starts over in " + (&state.Set{Meta: old.Meta, Spec: *next}).ArchivePath() + ", with a new lineage and a new base backup. " + left}
 	case is.Retention() < was.Retention():
 		return []string{fmt.Sprintf("the archive's keep shrinks from %s to %s, so the next base backup permanently deletes the backups "+
 			"that only older times need", human.Duration(was.Retention()), human.Duration(is.Retention()))}
 	}
 	return nil
-}
-
-// archivePath returns the set's own part of a repository.
-func archivePath(s *state.Set, a *spec.ArchiveSpec) string {
-	return strings.TrimSuffix(a.To, "/") + "/" + s.Meta.Namespace + "/" + s.Meta.Name
 }
 
 // archiveNotes describes a new archive, or the changes to an existing one. old may be nil.
@@ -45,15 +40,12 @@ func archiveNotes(old, next *state.Set) (notes []string) {
 	}
 	if old == nil || old.Spec.Archive == nil {
 		return []string{fmt.Sprintf("the set will be archived to %s, and backups are kept for %s. "+
-			"Nothing can be restored until the first base backup has finished", archivePath(next, is), human.Duration(is.Retention()))}
+			"Nothing can be restored until the first base backup has finished", next.ArchivePath(), human.Duration(is.Retention()))}
 	}
 
 	was := old.Spec.Archive
 	if fields := liveArchiveChanges(was, is); len(fields) > 0 {
 		notes = append(notes, "these changes to the archive take effect without a restart: "+strings.Join(fields, ", "))
-	}
-	if was.To == is.To && was.Secret != is.Secret {
-		notes = append(notes, "the archive keeps its lineage, so its passphrase must not change with the secret")
 	}
 	return notes
 }

@@ -11,8 +11,8 @@ import (
 	"supd/supervisor/sys/human"
 )
 
-// This file warns about the keys that supd ignores in the secrets and selectors that it interprets. A misspelled key
-// usually turns something off, such as encryption. Earlier versions accepted such keys, so they cannot be refused.
+// This file warns about the keys that supd ignores in the secrets and selectors that it interprets.
+// Such a key may be meant for another program. A misspelled passphrase turns encryption off, so it is a risk instead.
 
 // secretReader is a feature that reads certain keys of a secret.
 type secretReader struct {

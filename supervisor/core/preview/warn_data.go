@@ -34,7 +34,7 @@ func DataWarnings(before, after *state.View, ns, set string, trashUntil time.Tim
 		return slices.Concat(c.notImported(is), c.recreated(is), c.returning(is, func(int) bool { return false }))
 	}
 	isAdded := func(ordinal int) bool { return is.Wants(ordinal) && !was.Wants(ordinal) }
-	return slices.Concat(c.leaving(was, is), c.rejoining(was, is), c.undeletedData(is, isAdded), c.beyondImports(was, is), c.renamed(was, is),
+	return slices.Concat(c.leaving(was, is), c.rejoining(was, is), c.undeletedData(is, isAdded), c.beyondImports(was, is), c.added(was, is),
 		c.ownerChanged(before.Revision(ns, set, was.Revision), is), c.returning(is, was.Wants))
 }
 
@@ -104,59 +104,16 @@ func (c dataChange) rejoining(was, is *state.Set) (out []string) {
 	return out
 }
 
-// renamed warns about volumes that were added, renamed or removed, because members then start without their data.
-func (c dataChange) renamed(was, is *state.Set) (out []string) {
-	if is.Deleting {
-		return nil
-	}
-
-	lost, fresh := without(was.Spec.Volumes, is.Spec.Volumes), without(is.Spec.Volumes, was.Spec.Volumes)
-	for _, v := range fresh {
+// added notes the volumes that existing members gain.
+func (c dataChange) added(was, is *state.Set) (out []string) {
+	for _, v := range is.Spec.Volumes {
 		empty := c.names(is, v.Name, func(vol *state.Volume) bool { return vol != nil && !vol.Made && !vol.Returned })
-		if len(empty) == 0 {
-			continue
-		}
-
-		old := renamedFrom(v, lost, len(fresh))
-		if old == "" {
+		if len(empty) > 0 && !definesVolume(&was.Spec, v.Name) {
 			out = append(out, fmt.Sprintf("spec.volumes: volume %s is new. Each member gets an empty directory for it the next time it starts (%s)",
 				v.Name, human.ShortList(empty)))
-			continue
-		}
-
-		has := c.names(was, old, func(vol *state.Volume) bool { return vol != nil && vol.Made })
-		if len(has) == 0 {
-			continue
-		}
-		lost = slices.DeleteFunc(lost, func(l spec.VolumeSpec) bool { return l.Name == old })
-		out = append(out, fmt.Sprintf("spec.volumes: volume %s appears to have been renamed to %s. "+
-			"A renamed volume is treated as a new volume, so members will start with EMPTY directories. "+
-			"The existing data is retained in %s. To keep using it, rename the volume back to %s and apply again, or run: %s",
-			old, v.Name, human.ShortList(has), old, spec.WithNamespace("supctl rollout undo "+is.Meta.Name, c.namespace)))
-	}
-
-	for _, v := range lost {
-		if has := c.names(was, v.Name, func(vol *state.Volume) bool { return vol != nil && vol.Made }); len(has) > 0 {
-			out = append(out, fmt.Sprintf("spec.volumes: volume %s was removed from the definition, so members will start without it. "+
-				"The data is retained in %s and is used again if you add the volume back",
-				v.Name, human.ShortList(has)))
 		}
 	}
 	return out
-}
-
-// renamedFrom guesses which of the dropped volumes was renamed to v: the one with the same mount path, or the only
-// dropped one if v is the only new one. It returns "" if there is none.
-func renamedFrom(v spec.VolumeSpec, lost []spec.VolumeSpec, fresh int) string {
-	for _, l := range lost {
-		if v.MountPath != "" && l.MountPath == v.MountPath {
-			return l.Name
-		}
-	}
-	if len(lost) == 1 && fresh == 1 {
-		return lost[0].Name
-	}
-	return ""
 }
 
 // ownerChanged warns about a process whose user changes while its directories keep their owner.
@@ -254,10 +211,4 @@ func (c dataChange) names(s *state.Set, template string, fit func(*state.Volume)
 		}
 	}
 	return out
-}
-
-func without(a, b []spec.VolumeSpec) []spec.VolumeSpec {
-	return xslices.Filter(a, func(v spec.VolumeSpec) bool {
-		return !slices.ContainsFunc(b, func(o spec.VolumeSpec) bool { return o.Name == v.Name })
-	})
 }

@@ -2,7 +2,6 @@ package preview
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"supd/raftstore/state"
@@ -14,14 +13,6 @@ import (
 
 // recreated gives a set that is created over retained volumes the warnings that the same change to a running set gets.
 func (c dataChange) recreated(is *state.Set) (out []string) {
-	unused := c.retainedNames(is, func(vol *state.Volume) bool {
-		return !slices.ContainsFunc(is.Spec.Volumes, func(defined spec.VolumeSpec) bool { return defined.Name == vol.Template })
-	})
-	if len(unused) > 0 {
-		out = append(out, "spec.volumes: members will start WITHOUT the retained data in "+human.ShortList(unused)+
-			", because the definition has no volume of that name. To use the data, give the volume its earlier name and apply again")
-	}
-
 	for _, defined := range is.Spec.Volumes {
 		larger := c.names(is, defined.Name, func(vol *state.Volume) bool { return c.after.SizeOnReturn(vol, defined.Size) != defined.Size })
 		if len(larger) > 0 {
@@ -38,13 +29,11 @@ func (c dataChange) recreated(is *state.Set) (out []string) {
 	if len(is.Gone) > 0 {
 		names := xslices.Map(is.Gone, func(l state.Leaver) string { return spec.MemberName(c.set, l.Ordinal) })
 		out = append(out, "spec.replicas: the set reuses the data of a deleted set, whose program may still list "+human.ShortList(names)+
-			". No onLeave hook runs for a member that this definition leaves out, so its data is not handed over. "+
-			"To avoid that, apply the earlier number of replicas, and scale down afterward")
+			". To remove a member from that list, scale the set up to include it, and then scale down")
 		out = append(out, c.undeletedData(is, func(ordinal int) bool { return !is.Wants(ordinal) })...)
 	}
 
-	deleted := c.before.LastDeleted(spec.KindStatefulSet, c.namespace, c.set, "", c.after.Cluster.Now)
-	if deleted != nil && len(deleted.Revisions) > 0 {
+	if deleted := LastDeletedSet(c.before, c.namespace, c.set); deleted != nil {
 		out = append(out, c.ownerChanged(deleted.Revisions[0], is)...)
 	}
 	return out

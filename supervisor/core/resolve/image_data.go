@@ -5,26 +5,14 @@ import (
 	"slices"
 
 	"supd/supervisor/core/policy"
+	"supd/supervisor/core/preview"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
 
 // An image declares the directories of its data as VOLUME. In a set with volumes, those that no mount covers are stored in
 // spec.ImageDataVolume. Refusing them would reject correct manifests, because images also declare their log directories.
-
-// storedImageData returns the directories of a template's process that are in spec.ImageDataVolume.
-func storedImageData(t *spec.Template, process string) (dirs []string) {
-	if t == nil {
-		return nil
-	}
-	p, _ := xslices.Find(t.Processes, func(p spec.Process) bool { return p.Name == process })
-	for _, m := range p.Mounts {
-		if m.IsImageData(process) {
-			dirs = append(dirs, m.MountPath)
-		}
-	}
-	return dirs
-}
 
 // uncoveredDirs returns the outermost of dirs that are in none of the mounts.
 func uncoveredDirs(dirs, mounts []string) (out []string) {
@@ -57,7 +45,7 @@ func (im Images) dataPaths(s *spec.StatefulSetSpec, pulled spec.Pulled) map[stri
 	paths := map[string][]string{}
 	for i, p := range s.Processes {
 		mounts := s.MountPaths(p.Exec)
-		stored := storedImageData(earlier, p.Name)
+		stored := preview.ImageDataOf(earlier, p.Name)
 		dirs := xslices.Filter(stored, func(dir string) bool { return len(uncoveredDirs([]string{dir}, mounts)) > 0 })
 		declared := declaredDirs(s, i, pulled)
 		if runsSameImage(earlier, p) {
@@ -97,55 +85,16 @@ func (im Images) dataWarnings(pulled spec.Pulled) (warnings []spec.Problem) {
 		}
 
 		for _, dir := range pulled.DataPaths[p.Name] {
-			if !slices.Contains(storedImageData(earlier, p.Name), dir) {
+			if !slices.Contains(preview.ImageDataOf(earlier, p.Name), dir) {
 				warn("image %s keeps data in %s, where the definition mounts no volume. supd stores that directory in the volume "+spec.ImageDataVolume+
 					", unless it is a symbolic link into another mount", dir)
 			}
 		}
-		if len(s.Volumes) == 0 {
+		if len(s.Volumes) == 0 && !builtin.IsDisposable(p.Exec) && !builtin.LacksVolume(s, i) {
 			for _, dir := range uncoveredDirs(declaredDirs(s, i, pulled), s.MountPaths(p.Exec)) {
 				warn("image %s keeps data in %s, but the set has no volumes, so each start of a member begins without that data", dir)
 			}
 		}
 	}
 	return warnings
-}
-
-// UndoWarnings names the data that the processes may not see after a rollback. A rollback is urgent, so it needs no confirmation.
-func UndoWarnings(before, after spec.Template) (warnings []string) {
-	if before.PullsImages() != after.PullsImages() && slices.ContainsFunc(after.Execs(), spec.Exec.IsContainer) {
-		warnings = append(warnings, "the restored revision has another value of images, so its members may be unable to use the data that was written since")
-	}
-	for _, p := range before.Processes {
-		for _, dir := range storedImageData(&before, p.Name) {
-			if !slices.Contains(storedImageData(&after, p.Name), dir) {
-				warnings = append(warnings, fmt.Sprintf("process %s keeps %s in the volume %s, but the restored revision does not mount that directory. "+
-					"The data stays in the volume. To see it again, undo this rollback", p.Name, dir, spec.ImageDataVolume))
-			}
-		}
-	}
-	return warnings
-}
-
-// hiddenImageData reports the directories in spec.ImageDataVolume that a process of before sees, and one of after does not.
-func hiddenImageData(before, after spec.Template) (risks []spec.Problem) {
-	for _, old := range before.Processes {
-		i := slices.IndexFunc(after.Processes, func(p spec.Process) bool { return p.Name == old.Name })
-		for _, dir := range storedImageData(&before, old.Name) {
-			hidden := !slices.Contains(storedImageData(&after, old.Name), dir)
-			if !hidden {
-				isNewBelow := func(mount string) bool {
-					return spec.Covers(dir, mount) && !slices.Contains(before.MountPaths(old.Exec), mount)
-				}
-				hidden = slices.ContainsFunc(after.MountPaths(after.Processes[i].Exec), isNewBelow)
-			}
-
-			if hidden {
-				risks = append(risks, spec.Problem{Path: fmt.Sprintf("spec.processes[%d]", max(i, 0)), Message: fmt.Sprintf(
-					"process %s keeps %s in the volume %s, and would no longer see all of that data. Copy the data first with supctl cp",
-					old.Name, dir, spec.ImageDataVolume)})
-			}
-		}
-	}
-	return risks
 }

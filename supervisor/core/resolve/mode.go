@@ -1,10 +1,10 @@
 package resolve
 
 import (
-	"fmt"
 	"slices"
 
 	"supd/supervisor/core/policy"
+	"supd/supervisor/core/preview"
 	"supd/supervisor/spec"
 )
 
@@ -23,7 +23,7 @@ func (im Images) Mode() string {
 	if before, template := im.earlier(); before != nil {
 		return before.ImageMode
 	} else if template != nil {
-		return im.modeOfForgotten()
+		return preview.ModeOfForgotten(im.view, im.set.Metadata.Namespace, im.set.Metadata.Name)
 	}
 
 	usesOwnProgram := slices.ContainsFunc(im.set.Spec.Images(), func(use spec.ImageUse) bool { return im.own(use.Image) != nil })
@@ -32,44 +32,4 @@ func (im Images) Mode() string {
 		return spec.ImagesPull
 	}
 	return ""
-}
-
-// modeOfForgotten returns the mode of retained volumes whose definition is no longer stored.
-func (im Images) modeOfForgotten() string {
-	for vol := range im.view.SetVolumes(im.set.Metadata.Namespace, im.set.Metadata.Name) {
-		if vol.Phase == spec.VolumeRetained && vol.OfImage {
-			return spec.ImagesPull
-		}
-	}
-	return ""
-}
-
-// hasData reports whether a directory has been created for one of the set's current or retained volumes.
-func (im Images) hasData() bool {
-	for vol := range im.view.SetVolumes(im.set.Metadata.Namespace, im.set.Metadata.Name) {
-		if vol.Made && (vol.Current() || vol.Phase == spec.VolumeRetained) {
-			return true
-		}
-	}
-	return false
-}
-
-// Risks returns the changes in a template that could cut the set off from its data. A user must confirm them.
-func (im Images) Risks(t spec.Template) (risks []spec.Problem) {
-	_, before := im.earlier()
-	if before == nil || !im.hasData() {
-		return nil
-	}
-
-	pulled, hadImages := before.PullsImages(), slices.ContainsFunc(before.Execs(), spec.Exec.IsContainer)
-	if len(before.Processes) == 0 {
-		pulled, hadImages = im.modeOfForgotten() == spec.ImagesPull, true
-	}
-	if hadImages && len(im.set.Spec.Images()) > 0 && pulled != t.PullsImages() {
-		modes := map[bool]string{false: spec.ImagesHost, true: spec.ImagesPull}
-		risks = append(risks, spec.Problem{Path: "spec.images", Message: fmt.Sprintf(
-			"the set has data that was written with images = %s. With %s, the user IDs, collations and even the product can differ, "+
-				"so the members may be unable to use that data. Take a snapshot or a backup first", modes[pulled], modes[!pulled])})
-	}
-	return append(risks, hiddenImageData(*before, t)...)
 }

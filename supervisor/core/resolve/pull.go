@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 
 	"supd/raftstore/state"
 	"supd/supervisor/core/policy"
@@ -54,11 +55,26 @@ func (im Images) ResolvePulled(pin Pinner, refresh bool) (spec.Template, []spec.
 	t, problems := spec.ResolvePulled(*s, pulled)
 	problems = slices.Concat(problems, im.restoreProblems(), im.architectureProblems(t), im.dataWarnings(pulled), runtimeWarnings(t))
 	problems = append(problems, configurationProblems(s, t, problems)...)
+	return t, append(problems, im.pulledServerProblems()...)
+}
 
-	if b, _ := im.inImage(s); b != nil { // its error was reported above
-		problems = append(problems, b.Check(s, s.Images()[0])...)
+// pulledServerProblems checks the official images of the servers that supd knows.
+func (im Images) pulledServerProblems() (problems []spec.Problem) {
+	s := &im.set.Spec
+	inImage, _ := im.inImage(s) // ResolvePulled reports the error
+	for i, use := range s.Images() {
+		if b := builtin.For(use.Image); i == 0 && inImage != nil {
+			problems = append(problems, inImage.Check(s, use)...)
+		} else if b != nil {
+			problems = append(problems, b.VolumeProblems(s, use)...)
+		}
 	}
-	return t, problems
+
+	tolerated := sync.OnceValue(im.tolerated)
+	for i, p := range problems {
+		problems[i].Warning = p.Warning || tolerated()(p.Message)
+	}
+	return problems
 }
 
 // inImage returns the built-in Program that runs inside the image of a definition's main process, or nil.

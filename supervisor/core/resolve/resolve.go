@@ -69,37 +69,13 @@ func (im Images) Program(image string) *spec.ProgramSpec {
 	return im.own(image)
 }
 
-// earlier returns the definition and the template that wrote the set's data. Both are nil for a set without data. If the
-// set has retained volumes and its definition is no longer stored, the definition is nil and the template is empty.
+// earlier returns the definition and the template that wrote the set's data.
 func (im Images) earlier() (*spec.StatefulSetSpec, *spec.Template) {
-	if im.old != nil {
-		return &im.old.Spec, &im.revision.Template
-	}
-	if !im.hasRetainedVolumes() {
-		return nil, nil
-	}
-	if d := im.deleted(); d != nil {
-		return &d.Set.Spec, &d.Revisions[0].Template
-	}
-	return nil, &spec.Template{}
+	return preview.EarlierDefinition(im.view, im.set.Metadata.Namespace, im.set.Metadata.Name)
 }
 
-// deleted returns the last deleted set of the same name, if it is still stored with a revision.
 func (im Images) deleted() *state.Deleted {
-	d := im.view.LastDeleted(spec.KindStatefulSet, im.set.Metadata.Namespace, im.set.Metadata.Name, "", im.view.Cluster.Now)
-	if d == nil || len(d.Revisions) == 0 {
-		return nil
-	}
-	return d
-}
-
-func (im Images) hasRetainedVolumes() bool {
-	for vol := range im.view.SetVolumes(im.set.Metadata.Namespace, im.set.Metadata.Name) {
-		if vol.Made && vol.Phase == spec.VolumeRetained {
-			return true
-		}
-	}
-	return false
+	return preview.LastDeletedSet(im.view, im.set.Metadata.Namespace, im.set.Metadata.Name)
 }
 
 func (im Images) builtIn(image string) *builtin.BuiltIn {
@@ -168,7 +144,7 @@ func (im Images) ranWithoutBeforeDeletion(b *builtin.BuiltIn) bool {
 	if d := im.deleted(); d != nil {
 		return im.runsWithout(d.Revisions[0].Template, b)
 	}
-	return im.hasRetainedVolumes() // the first release keeps no deleted definitions, and has no built-in Programs
+	return preview.HasRetainedVolumes(im.view, im.set.Metadata.Namespace, im.set.Metadata.Name) // the first release keeps no deleted definitions, and has no built-in Programs
 }
 
 // usesOf returns the processes and init steps whose images are named like b.
@@ -275,7 +251,7 @@ func (im Images) tolerated() func(message string) bool {
 	}
 	applied := map[string]bool{}
 	for _, use := range old.Images() {
-		if b := builtin.Of(use.Exec); b != nil {
+		if b := builtin.For(use.Image); b != nil {
 			for _, p := range b.Check(old, use) {
 				applied[p.Message] = true
 			}

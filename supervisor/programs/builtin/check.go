@@ -20,7 +20,7 @@ func tooLarge(set *spec.StatefulSetSpec, texts string) bool {
 }
 
 // Check returns the warnings that the author of a definition should see before the Program runs one of its images. It
-// returns errors for the rows that are Refused, and if the definition is written for another vendor's image.
+// returns errors for the rows that are Refused, for a database without a volume, and if the definition is written for another vendor's image.
 func (b *BuiltIn) Check(set *spec.StatefulSetSpec, use spec.ImageUse) []spec.Problem {
 	if sign := bitnamiMarker(use.Image, use.Exec); sign != "" {
 		return []spec.Problem{{Path: use.Path, Message: fmt.Sprintf(
@@ -51,6 +51,7 @@ func (b *BuiltIn) Check(set *spec.StatefulSetSpec, use spec.ImageUse) []spec.Pro
 		}
 	}
 
+	out = append(out, b.VolumeProblems(set, use)...)
 	if index == 0 {
 		out = append(out, b.tlsProblems(set)...)
 		out = append(out, b.bucketProblems(set)...)

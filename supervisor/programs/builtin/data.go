@@ -14,8 +14,8 @@ import (
 // The scripts refuse to start a server whose data would not survive a restart (guard in common.sh). This file predicts
 // their decision from the definition, and provides what the node needs to support them.
 
-// ephemeralVariable declares a process's data disposable.
-const ephemeralVariable = "PROGRAM_EPHEMERAL_DATA"
+// EphemeralVariable declares a process's data disposable.
+const EphemeralVariable = "PROGRAM_EPHEMERAL_DATA"
 
 // SidecarVariable passes the result of Sidecar to the scripts.
 const SidecarVariable = "PROGRAM_SIDECAR"
@@ -129,7 +129,10 @@ func (p *process) sidecar() bool {
 // true if the node will not start the server.
 func (p *process) dataWarning() (warning string, refused bool) {
 	b := p.program
-	if len(p.places) == 0 || p.env[ephemeralVariable] == "true" || (!p.serves && p.index > 0) {
+	if len(p.places) == 0 || p.env[EphemeralVariable] == "true" || (!p.serves && p.index > 0) {
+		return "", false
+	}
+	if p.lacksVolume() { // VolumeProblems refuses it
 		return "", false
 	}
 	if !p.serves || p.places[0].path == unknown {
@@ -168,7 +171,7 @@ func (p *process) dataWarning() (warning string, refused bool) {
 		return fmt.Sprintf("%sA restart would lose that data, so the server will not start. "+
 			"%s Set %s to a path inside the volume, or mount a volume at the current data path. "+
 			"If a member is already running this way, dump its data before you restart or change the set. If the data is disposable, set %s=true",
-			warning, where, pl.setting, ephemeralVariable), true
+			warning, where, pl.setting, EphemeralVariable), true
 	}
 	return minor, false
 }

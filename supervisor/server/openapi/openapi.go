@@ -58,6 +58,7 @@ type errorResponse struct {
 var responseHeaders = map[string]string{
 	api.HeaderIndex:   "The Raft log index at which the response was read, or that the write created.",
 	api.HeaderResult:  "The result of a write: created, configured or unchanged.",
+	api.HeaderRisk:    "A risk of a dry run or of a confirmed write, as JSON. The header can be repeated.",
 	api.HeaderWarning: "A warning. The header can be repeated.",
 }
 
