@@ -185,8 +185,12 @@ func (c *conversion) bindPaths(e *spec.Exec, key string) {
 		source, rest, _ := strings.Cut(d.value, ":")
 		target, _, _ := strings.Cut(rest, ":")
 
-		// supd would create a missing source as a directory, so each one counts as optional.
-		switch source, isUsable := c.listedPath(d, "-"+source); {
+		// supd would create a missing source as a directory, and without the mount the program would see the target's own
+		// files. Either way, it would start without the source's data, whereas systemd fails such a start.
+		switch source, isUsable := c.listedPath(d, source); {
+		case isUsable && c.Host.stat(source) == nil && !c.isMountPoint(source):
+			c.refuse(d, "the source does not exist on this host, so the program would start without its files. "+
+				"Run the command as root on the service's host while the source exists, or put - before an optional source")
 		case isUsable && c.isOwnDirectory(source):
 			c.refuse(d, "the source moves into the member. Remove the directive, and add a mount of the volume to the definition")
 		case isUsable:

@@ -34,7 +34,9 @@ type Options struct {
 	PrivateRuntime bool
 	// HookPrivilegedCommands puts every ExecStartPost into the postStart hook, as releases up to 0.8.0 did.
 	HookPrivilegedCommands bool
-	Host                   Host
+	// IgnoreSendSIGKILL keeps the stop timeout of a unit that forbids the kill, as releases up to 0.9.0 did.
+	IgnoreSendSIGKILL bool
+	Host              Host
 }
 
 // Finding is a warning, or a reason to refuse the unit. It never contains the value of a variable.
@@ -136,6 +138,7 @@ func (c *conversion) translate() {
 
 	c.initSteps(p)
 	c.hooks(&p)
+	c.finalKill(&p.Stop)
 	c.mainCommand(&p, wrapper)
 	c.Set.Spec.Processes = []spec.Process{p}
 

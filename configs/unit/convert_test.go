@@ -106,6 +106,10 @@ func TestRefusalsSayWhatToChange(t *testing.T) {
 		{"/a.service", start + "ExecStop=/b %z", "cannot expand %z"},
 		{"/a.service", start + `ExecStop=/b \xff`, "bytes that a definition cannot hold"},
 		{"/a.service", start + "EnvironmentFile=/missing", "cannot read the variables"},
+		{"/a.service", start + "BindPaths=/mnt/disk:/var/lib/a", "the source does not exist"},
+		{"/a.service", start + "BindReadOnlyPaths=/mnt/index", "the source does not exist"},
+		{"/a.service", start + "StateDirectory=a:b", "ln -sT /var/lib/a /var/lib/b"},
+		{"/a.service", start + "StateDirectory=a a/one:current:ro", "ln -sT /var/lib/a/one /var/lib/current"},
 		{"/a.service", start + "User=%i", "the user's name is empty"},
 		{"/a.service", start + "DynamicUser=yes # always", "expected yes or no"},
 		{"/a.service", "[Service]\nUser=app\nExecStart=+/a\nExecStop=/b", "would run as root too"},
@@ -159,6 +163,7 @@ func TestLinksOnTheHost(t *testing.T) {
 	for _, c := range []struct{ name, directives, link, target, want string }{
 		{"real", "", system + "other.service", "real.service", `user = "aliased"`},
 		{"real@a", "", system + "other@.service", "real@.service", `user = "aliased"`},
+		{"real", "StateDirectory=a:b", "/var/lib/b", "a", `mount_path = "/var/lib/a"`},
 		{"real", "DynamicUser=yes\nLogsDirectory=a", "/var/log/a", "private/a", "}\n/var/log/a"},
 	} {
 		dropIn := []byte("[Service]\nUser=aliased")
@@ -168,6 +173,7 @@ func TestLinksOnTheHost(t *testing.T) {
 			{Name: system + "other.service.d/user.conf", Data: dropIn},
 			{Name: system + "other@a.service.d/user.conf", Data: dropIn},
 			{Name: "/var/log/private/a/log"},
+			{Name: "/var/lib/a/data"},
 		})
 		if err := os.Symlink(c.target, host.Root+c.link); err != nil {
 			t.Fatal(err)

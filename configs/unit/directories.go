@@ -30,15 +30,23 @@ func cleanPath(name string) string {
 // directories takes a directive such as StateDirectory, and sets the variable that lists its paths.
 func (c *conversion) directories(kind, parent string) (dirs []string) {
 	for _, d := range c.words(kind + "Directory") {
-		name, link, _ := strings.Cut(d.value, ":")
+		name, rest, _ := strings.Cut(d.value, ":")
 		if !filepath.IsLocal(name) || path.Clean(name) == "." {
 			c.warn(d, "the path is not below %s, so systemd ignores it too", parent)
 			continue
 		}
-		if link != "" {
+		dir := path.Join(parent, name)
+		dirs = append(dirs, dir)
+
+		// systemd creates the link at a start. Without it, a program that uses the link would keep its data outside the volume.
+		link, _, _ := strings.Cut(rest, ":")
+		lacksDataLink := kind == "State" && link != "" && c.linkAt(path.Join(parent, link)) == ""
+		if lacksDataLink {
+			c.refuse(d, "supd does not create the link after the colon, so the program would not find its data there. Create it first: ln -sT %s %s",
+				spec.ShellWord(dir), spec.ShellWord(path.Join(parent, link)))
+		} else if rest != "" {
 			c.warn(d, "the part after the colon is not translated")
 		}
-		dirs = append(dirs, path.Join(parent, name))
 	}
 
 	dirs = slices.Compact(slices.Sorted(slices.Values(dirs)))

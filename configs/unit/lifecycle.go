@@ -85,6 +85,15 @@ func (c *conversion) supervision(p *spec.Process) {
 	p.Restart = c.restartPolicy()
 }
 
+// finalKill translates SendSIGKILL. A unit turns it off because a kill would damage the data of a server that is still
+// saving, and systemd then lets the server run beyond TimeoutStopSec. supd always kills at its limit, so it waits as for infinity.
+func (c *conversion) finalKill(stop *spec.Stop) {
+	kills, found := parsed(c, "SendSIGKILL", parseBool)
+	if found && !kills && !c.IgnoreSendSIGKILL {
+		stop.Timeout = new(max(*stop.Timeout, spec.Duration(endlessTimeout)))
+	}
+}
+
 func (c *conversion) restartPolicy() (policy spec.Restart) {
 	first, _ := parsed(c, "RestartSec", ParseDuration)
 	if longest, _ := parsed(c, "RestartMaxDelaySec", ParseDuration); first > 0 {

@@ -38,7 +38,6 @@ var advice = []row{
 	{"Restart SuccessExitStatus RestartForceExitStatus", "After an import, the unit decides on restarts. Otherwise, supd restarts the process after every exit, except for the statuses in restart.neverOn"},
 	{"OnFailure OnSuccess PartOf BindsTo StartLimitBurst StartLimitInterval StartLimitIntervalSec", "After an import, systemd still applies it"},
 	{"RemainAfterExit", "A member runs only as long as its process"},
-	{"SendSIGKILL", "supd kills all processes when stop.timeout has passed"},
 	{"RuntimeDirectoryPreserve", "Only a conversion on a node translates it. Elsewhere, mount a hostPath, because a restart empties a scratch directory"},
 	{"StandardOutput StandardError", "The output goes to supctl logs"},
 	{"ExecStopPost", "No hook runs after a stop, so clean up in an init step"},
