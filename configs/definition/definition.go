@@ -29,6 +29,7 @@ type Diagnostic struct {
 	Warning bool `json:"warning,omitempty"`
 
 	isWrongType     bool
+	isHazard        bool
 	onlyWithoutPool bool
 	unusableSecret  docName
 }
@@ -62,6 +63,8 @@ type Definition struct {
 	Line int
 	// IsManifest marks a set that was translated from a Kubernetes manifest.
 	IsManifest bool
+	// Hazards are the lines of a set that are errors unless the stored set already runs with them.
+	Hazards []Hazard
 
 	positions positions
 	// unread has the paths of the fields that could not be decoded.
@@ -165,6 +168,7 @@ func (o Options) Parse(files []Source) (defs []Definition, diags []Diagnostic) {
 		warnings := diags
 
 		each((*parser).read)
+		each((*parser).noteBindings)
 		if o.OnlySets {
 			keepOnlySets(parsers)
 		}
@@ -197,7 +201,8 @@ func (o Options) combine(parsers []*parser, work *template.Budget) (defs []Defin
 	}
 	sets := o.indexSets(defs, work)
 	sets.isIncomplete = HasErrors(diags) && slices.ContainsFunc(parsers, func(p *parser) bool { return p.lostSet })
-	return defs, slices.Concat(diags, sets.checkServices(services), sets.checkAntiAffinity(defs), sets.checkBudgets(budgets), o.duplicates(defs))
+	return defs, slices.Concat(diags, hazardErrors(defs),
+		sets.checkServices(services), sets.checkAntiAffinity(defs), sets.checkBudgets(budgets), o.duplicates(defs))
 }
 
 // SortDiagnostics sorts the diagnostics of one file by position.

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestEmptyValuesThatSelectTheWidestBehaviorGetAWarning(t *testing.T) {
+func TestEmptyValuesThatSelectTheWidestBehaviorAreReported(t *testing.T) {
 	t.Parallel()
 	const (
 		service  = "service \"db\" {\naddress = \"auto\"\nallow = %s\nport \"sql\" { port = 5432 }\n}\n"
@@ -23,13 +23,14 @@ func TestEmptyValuesThatSelectTheWidestBehaviorGetAWarning(t *testing.T) {
 		{"a.hcl", fmt.Sprintf(set, `network { allow = ["cluster"] }`), ""},
 		{"a.hcl", fmt.Sprintf(set, fmt.Sprintf(restore, `""`)), "the end of the archive"},
 		{"a.hcl", fmt.Sprintf(set, fmt.Sprintf(restore, "null")), ""},
-		{"a.hcl", fmt.Sprintf(set, "archive {\nto = \"/srv\"\nsecret = \"\"\n}"), "not encrypted"},
+		{"a.hcl", fmt.Sprintf(set, "archive {\nto = \"/srv\"\nsecret = \"\"\n}"), "not be encrypted"},
 		{"a.yaml", "apiVersion: supd/v1\nkind: StatefulSet\nmetadata: {name: db}\nspec: " + yamlSpec, "the end of the archive"},
 	} {
 		_, diags := Decode([]Source{{Name: c.file, Data: []byte(c.text)}})
 		got := fmt.Sprint(diags)
-		if HasErrors(diags) || !strings.Contains(got, c.want) || strings.Contains(got, "is empty") != (c.want != "") {
-			t.Errorf("%s: got %s, want the warning %q", c.text, got, c.want)
+		wantsError := c.want == "the end of the archive" || c.want == "not be encrypted"
+		if HasErrors(diags) != wantsError || !strings.Contains(got, c.want) || strings.Contains(got, "is empty") != (c.want != "") {
+			t.Errorf("%s: got %s, want %q, as an error: %v", c.text, got, c.want, wantsError)
 		}
 	}
 }

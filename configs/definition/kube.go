@@ -36,7 +36,7 @@ func (p *parser) kubernetes(n, version, kind *node) {
 	case ignored:
 		p.warnf(kind, "%s (%s) is ignored: %s", x.kind, x.version, x.note)
 		return
-	case supported, silent: // a whole document is never ignored silently
+	case supported, silent, refusedIfNew: // the last two apply only to fields
 	}
 
 	first := len(p.diags)
@@ -316,6 +316,7 @@ func (k *kube) statefulSet(n *node) {
 	if set, ok := def.Object.(*spec.StatefulSet); ok {
 		set.Metadata.SetMemberLabels(meta.labels)
 		w.requestClasses(&set.Metadata)
+		w.addBindingHazards(def, set.Spec.Ordinals)
 	}
 	w.checkSize(def)
 }

@@ -17,6 +17,7 @@ func (w *workload) claims(items []*node) {
 	for _, n := range items {
 		if vol, class := w.claim(n); vol != nil {
 			w.addVolume(vol, class)
+			w.noteTemplateBinding(vol.get("name").word(), n.get("spec"))
 		}
 	}
 }
@@ -42,11 +43,6 @@ func (k *kube) claim(n *node) (_ *node, class string) {
 	k.accessModes(s)
 	if mode := s.take("volumeMode"); mode != nil && mode.text != "Filesystem" {
 		k.errorf(mode, "volumeMode %s is not supported because volumes are always directories", mode.text)
-	}
-	for _, choice := range []*node{s.take("selector"), s.take("volumeName")} {
-		if !isFalse(choice) {
-			k.warnf(choice, "supd does not bind claims to PersistentVolumes. Each member gets a new, empty directory on its node")
-		}
 	}
 	class = s.take("storageClassName").word()
 	s.end()
@@ -106,7 +102,12 @@ func (w *workload) namedClaim(podVolume, n *node) {
 		vol.set("size", claim.str(size))
 	}
 	w.addVolume(vol, w.named.claims[key].class)
-	w.warnf(claim, "this claim becomes a volume of the set's only member. The volume starts empty and is not shared")
+
+	if b, isBound := w.named.bindings[key]; isBound {
+		w.bound = append(w.bound, boundVolume{name.text, b})
+	} else {
+		w.warnf(claim, "this claim becomes a volume of the set's only member. The volume starts empty and is not shared")
+	}
 }
 
 func (w *workload) addVolume(vol *node, class string) {
@@ -148,8 +149,7 @@ func (k *kube) accessModes(s *kubeFields) {
 	for _, m := range s.items("accessModes") {
 		switch m.text {
 		case "ReadWriteOnce", "ReadWriteOncePod", "ReadWriteMany": // each member always has its own claim
-		case "ReadOnlyMany":
-			k.warnf(m, "ReadOnlyMany is not enforced. The volume starts empty, and its member can write to it")
+		case "ReadOnlyMany": // bindingOf finds a claim that has no other mode
 		default:
 			k.errorf(m, "unknown access mode %q%s", m.text, spec.DidYouMean(m.text, []string{"ReadWriteOnce", "ReadWriteOncePod"}))
 		}

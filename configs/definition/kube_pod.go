@@ -39,6 +39,8 @@ type workload struct {
 	hasFSGroup  bool
 	// classes are the storageClassNames of the volumes, as VOLUME=CLASS.
 	classes []string
+	// bound are the volumes whose claims ask for existing storage.
+	bound []boundVolume
 }
 
 // pod reads the pod's spec.

@@ -24,10 +24,12 @@ type namedDocs struct {
 	claims     map[docName]claimRequest
 	// claimUsers are the sets that have named a claim so far.
 	claimUsers map[docName]string
+	// bindings are those of the claims in any document.
+	bindings map[docName]binding
 }
 
 func newNamedDocs() *namedDocs {
-	return &namedDocs{map[docName][]string{}, map[docName]claimRequest{}, map[docName]string{}}
+	return &namedDocs{map[docName][]string{}, map[docName]claimRequest{}, map[docName]string{}, map[docName]binding{}}
 }
 
 // secretDocument reads a Secret. An unusable one is skipped with a warning, because released versions accept any, and its

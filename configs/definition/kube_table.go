@@ -20,10 +20,12 @@ const (
 	silent
 	// refused cannot be ignored without changing the meaning. The note is the error message.
 	refused
+	// refusedIfNew asks for existing storage, and is a Hazard of the set that uses it.
+	refusedIfNew
 )
 
 func (o outcome) String() string {
-	return [...]string{"supported", "ignored with a warning", "ignored silently", "rejected"}[o]
+	return [...]string{"supported", "ignored with a warning", "ignored silently", "rejected", "rejected for a new volume"}[o]
 }
 
 // notYet ends the notes about features that a later version may add.
@@ -124,7 +126,7 @@ var kubeKinds = []kubeKind{
 	{kubeRBACV1, "ClusterRoleBinding", ignored, onlyAPIClients},
 	{kubeStorageV1, "StorageClass", ignored, localVolumes},
 	{kubeSchedulingV1, "PriorityClass", ignored, noPreemption},
-	{spec.KubeCoreV1, "PersistentVolume", ignored, "each member gets a new, empty directory on its node. To use existing data, mount its path as a hostPath"},
+	{spec.KubeCoreV1, kindVolume, ignored, "each member gets a new, empty directory on its node. To use existing data, mount its path as a hostPath"},
 	{kubeNetworkV1, "NetworkPolicy", refused, "supd does not translate network policies, " +
 		"and ignoring a NetworkPolicy would allow traffic that the policy is meant to block"},
 	{kubeNetworkV1, "Ingress", refused, "supd does not route external traffic. Clients connect to the members by their DNS names"},
@@ -170,7 +172,7 @@ const (
 	onlyOneValue   = "only one value is possible"
 	localVolumes   = "volumes are always local directories on the node"
 	noPreemption   = "supd never preempts one member to run another"
-	noBinding      = "produces a warning. The claim is not bound to a PersistentVolume, and the directory starts empty"
+	noBinding      = "the claim is not bound to a PersistentVolume, so the directory would start empty"
 )
 
 // serverMeta appends the metadata fields that the Kubernetes API server sets.
@@ -260,12 +262,12 @@ var kubeSetTypes = []kubeType{
 	)},
 	{"PersistentVolumeClaimSpec", "", "spec.volumeClaimTemplates[].spec", []kubeField{
 		{"resources", supported, ""},
-		{"accessModes", supported, "regardless of the mode, a volume belongs to one member and is writable"},
+		{"accessModes", supported, "regardless of the mode, a volume belongs to one member and is writable. ReadOnlyMany alone is rejected for a new volume"},
 		{"volumeMode", supported, "must be Filesystem. Block is rejected"},
 		{"storageClassName", supported, "in a new set, selects a storage class that some node has. Any other name is ignored with a warning"},
 		{"volumeAttributesClassName", ignored, localVolumes},
-		{"selector", supported, noBinding},
-		{"volumeName", supported, noBinding},
+		{"selector", refusedIfNew, noBinding},
+		{"volumeName", refusedIfNew, noBinding},
 		{"dataSource", refused, "populating a volume from a data source is " + notYet},
 		{"dataSourceRef", refused, "populating a volume from a data source is " + notYet},
 	}},

@@ -153,7 +153,7 @@ var kubePodTypes = []kubeType{
 		{"readOnly", supported, "mounts[].readOnly"},
 	}},
 	{"EmptyDirVolumeSource", "", "spec.template.spec.volumes[].emptyDir", []kubeField{
-		{"medium", supported, "the directory is always on disk. Setting a medium produces a warning"},
+		{"medium", supported, "the directory is always on disk, beside the member's secret files. Setting a medium produces a warning. /dev/shm is in memory"},
 		{"sizeLimit", ignored, "the size of the directory is not limited"},
 	}},
 }

@@ -109,7 +109,7 @@ var kubeChecks = wordSet(`
 	PodSpec.restartPolicy PodSpec.dnsPolicy PodSpec.os PodSpec.hostUsers PodOS.name
 	PodSecurityContext.runAsNonRoot SecurityContext.runAsNonRoot
 	TopologySpreadConstraint.whenUnsatisfiable Affinity.nodeAffinity Affinity.podAffinity Affinity.podAntiAffinity
-	Volume.emptyDir EmptyDirVolumeSource.medium PodAffinityTerm.namespaces PersistentVolumeClaimSpec.selector PersistentVolumeClaimSpec.volumeName
+	Volume.emptyDir EmptyDirVolumeSource.medium PodAffinityTerm.namespaces
 	ContainerPort.hostPort VolumeMount.mountPropagation
 	ConfigMapVolumeSource.optional ConfigMapProjection.optional ConfigMapEnvSource.optional ConfigMapKeySelector.optional
 	ServiceSpec.clusterIP ServiceSpec.type ServicePort.targetPort
@@ -146,11 +146,13 @@ func checkOutcome(f kubeField, diags []Diagnostic) error {
 			warnings = append(warnings, d.String())
 		case !d.Warning && strings.HasSuffix(d.Path, "."+f.name) && d.Message == f.note:
 			refusals = append(refusals, d.String())
+		case d.IsHazard() && strings.HasSuffix(d.Path, "."+f.name) && f.is == refusedIfNew:
+			refusals = append(refusals, d.String())
 		case !d.Warning:
 			others = append(others, d.String())
 		}
 	}
-	want := map[outcome][2]int{supported: {0, 0}, silent: {0, 0}, ignored: {1, 0}, refused: {0, 1}}[f.is]
+	want := map[outcome][2]int{supported: {0, 0}, silent: {0, 0}, ignored: {1, 0}, refused: {0, 1}, refusedIfNew: {0, 1}}[f.is]
 	if got := [2]int{len(warnings), len(refusals)}; got != want {
 		return fmt.Errorf("got %d warnings that the field is ignored and %d refusals, want %v: %v", got[0], got[1], want, diags)
 	}
@@ -210,6 +212,7 @@ It is generated from the table that the decoder uses (kube_table*.go), and a tes
 - **ignored silently**: The field is set by the Kubernetes API server, or describes what supd always does.
 - **rejected**: Ignoring the field would change the meaning of the manifest. The note is the error message. ` + "`false`" + ` and empty values are accepted, because they
   are equivalent to omitting the field.
+- **rejected for a new volume**: The field asks for existing data, which the volume would not have. It has no effect on a volume that exists.
 
 **ConfigMaps** must be applied together with the sets that use them, in any order. Put them in the same file or directory, or add another ` + "`-f`" + `.
 supd does not store the ConfigMap itself. It copies the values that a set uses, literally, into the files and environment variables of the set's template.
@@ -232,6 +235,11 @@ Running members, including their probes and hooks, keep the values that they sta
 **Volumes.** An emptyDir or a new claim is owned by the first container's user. An access control list gives access to the users of the other containers that
 mount it. If a program switches to another user after it starts, list that user in ` + "`mountUsers`" + ` in its Program. A claim that a pod refers to by name (` + "`persistentVolumeClaim`" + `)
 becomes the volume of a single-member set, and starts empty. A ` + "`hostPath`" + ` stays on its node, so if it holds data, pin the set to that node with ` + "`nodeSelector`" + `.
+
+**Existing data** does not come with a claim, because supd has no PersistentVolumes. ` + "`apply`, `plan` and `convert`" + ` therefore refuse a set whose claim asks for existing storage, with
+` + "`volumeName`, `selector`, `ReadOnlyMany` as its only access mode, or the `claimRef`" + ` of a PersistentVolume. That includes the claim of one member, such as ` + "`data-db-0`" + `.
+To use the data, [import its directory](../guides/import.md) before you apply the manifest. To start without it, remove the field.
+` + "`apply` and `plan`" + ` accept the field if the set already has that volume, or if its first member has a retained one.
 
 **localhost** is private to each member if the cluster has an [address pool](../concepts/network.md). Without a pool, members share their node's network, and each program must listen on its
 member's own address (` + "`fieldRef: status.podIP`" + `, or ` + "`${member.ip}`" + ` in a native definition). A program that listens on 0.0.0.0 blocks the port for the other members on the node,

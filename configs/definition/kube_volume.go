@@ -115,7 +115,7 @@ func (f *kubeFields) sources() []string {
 func (w *workload) emptyDir(n *node) {
 	e := w.in(n, "EmptyDirVolumeSource")
 	if m := e.take("medium"); m != nil && m.text != "" {
-		w.warnf(m, "supd stores this directory on disk, not in memory")
+		w.warnf(m, "supd stores this directory on disk, not in memory. Put files that must stay off the disk in /dev/shm instead")
 	}
 	e.end()
 }

@@ -326,7 +326,7 @@ func (p *parser) define(kind string, n *node) {
 		}
 	}
 
-	p.warnOfEmptyValues(kind, def)
+	p.checkEmptyValues(kind, &def)
 	for _, d := range def.WarningsWithoutPool() {
 		p.work.Spend(diagnosticWork + template.Bytes(len(d.Message)))
 		p.diags = append(p.diags, d)
