@@ -67,6 +67,9 @@ func (a *app) send(ctx context.Context, c *client.Client, defs []definition.Defi
 	if err := a.refuseSkippedUpdates(ctx, c); err != nil {
 		return nil, err
 	}
+	if err := a.refuseNewHazards(ctx, c, defs); err != nil {
+		return nil, err
+	}
 	if err := a.fitImages(ctx, c, defs); err != nil {
 		return nil, err
 	}

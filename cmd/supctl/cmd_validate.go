@@ -44,6 +44,7 @@ Exit status: 0 valid (possibly with warnings), 2 invalid, 4 not allowed in the n
 		}
 		for _, d := range defs {
 			a.warnWithoutPool(&d)
+			a.announceHazards(&d)
 			m, word := metaPtr(d.Object)
 			a.printf("%s/%s is valid\n", word, m.Name)
 		}

@@ -97,6 +97,7 @@ func (a *app) load(files []string) ([]definition.Definition, error) {
 
 	defs, diags := a.parse(sources, o)
 	diags = slices.DeleteFunc(diags, definition.Diagnostic.OnlyWithoutPool) // see warnWithoutPool
+	diags = slices.DeleteFunc(diags, definition.Diagnostic.IsHazard)        // see refuseNewHazards
 	for i := range defs {
 		if p := a.setNamespace(&defs[i]); p != nil {
 			diags = append(diags, *p)

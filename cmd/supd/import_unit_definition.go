@@ -122,7 +122,18 @@ func (m *unitMove) checkUnit(ctx context.Context) error {
 		}
 	}
 	m.DynamicID, m.PrivateDirs = converted.DynamicID, converted.PrivateDirs
-	return m.compare(ctx, converted.Set)
+	return m.compareEither(ctx, converted.Set, text, options)
+}
+
+// compareEither also accepts a unit that matches if it is converted as release 0.9.0 did. The hosts that were imported
+// then have the unit's stop timeout despite SendSIGKILL=no, so an equal unit on a further host would be refused.
+func (m *unitMove) compareEither(ctx context.Context, converted *spec.StatefulSet, text string, options unit.Options) error {
+	err := m.compare(ctx, converted)
+	options.IgnoreSendSIGKILL = true
+	if err != nil && m.compare(ctx, convertLike(m.set, text, options).Set) == nil {
+		return nil
+	}
+	return err
 }
 
 // convertLike converts a unit as release 0.8.0 did if that explains the set's postStart hook. The unit of a further host

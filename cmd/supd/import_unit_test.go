@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"supd/configs/unit"
 	"supd/supervisor/client"
 	"supd/supervisor/node/takeover"
 	"supd/supervisor/spec"
@@ -89,6 +90,23 @@ func TestOnlyAReplacementMayDifferFromAnEditedDefinition(t *testing.T) {
 		err := m.compare(t.Context(), running("original"))
 		if (err == nil) != replaces || strings.Contains(warnings.String(), "edited") != replaces {
 			t.Errorf("as a replacement: %t: got the error %v and the warning %q, want only a warning: %[1]t", replaces, err, &warnings)
+		}
+	}
+}
+
+func TestAFurtherHostMatchesASetWithTheEarlierStopTimeout(t *testing.T) {
+	const text = "# /lib/systemd/system/a.service\n[Service]\nExecStart=/a\nSendSIGKILL=no\n"
+	options := unit.Options{Volumes: []string{unit.NoVolume}, Host: unit.Host{Root: t.TempDir()}}
+	released := options
+	released.IgnoreSendSIGKILL = true
+
+	for own, matches := range map[string]bool{text: true, text + "Nice=5\n": false} {
+		m := moveInCluster(t, map[string][]spec.Node{"items": {}})
+		m.set = unit.Convert(unit.File{Text: text}, nil, released).Set
+
+		err := m.compareEither(t.Context(), convertLike(m.set, own, options).Set, own, options)
+		if (err == nil) != matches {
+			t.Errorf("%q: got the error %v, want a match: %t", own, err, matches)
 		}
 	}
 }
