@@ -119,7 +119,7 @@ func TestRestoreEmptiesAVolumeThatWasAddedLater(t *testing.T) {
 func TestAdviceRestoresASnapshotOfARenamedVolume(t *testing.T) {
 	t.Parallel()
 	o, data := afterSnapshot(t, webWith(2, "data"))
-	o.run(o.applying(webWith(2, "store")), stopWeb)
+	o.run(o.applying(webWith(2, "store"))+" --confirm web", stopWeb)
 	later := o.volume("store-web-0")
 
 	o.follow(o.refused(restoreWeb), "rollout undo")

@@ -123,7 +123,7 @@ func TestAdviceAddsAVolumeThatStayedOnAnotherNode(t *testing.T) {
 	for _, verb := range []string{"move", "volume release"} {
 		o := newOperator(t, webWith(1, "data", "wal"))
 		data, both := o.served(), o.applying(webWith(1, "data", "wal"))
-		o.run(o.applying(webWith(1, "data")), "move web-0 --to node-3")
+		o.run(o.applying(webWith(1, "data"))+" --confirm web", "move web-0 --to node-3")
 
 		o.follow(o.refused(both), verb)
 		o.run(both)
@@ -195,12 +195,13 @@ func TestARecreatedSetFollowsTheRulesForChangingVolumes(t *testing.T) {
 	t.Parallel()
 	o := newOperator(t, webWith(1, "data"))
 	data := o.served()
-	o.wantText(o.run("delete sts web", o.applying(webWith(1, "store"))), "WITHOUT the retained data in data-web-0")
+	o.run("delete sts web")
+	o.wantText(o.refused(o.applying(webWith(1, "store"))), "without the data in data-web-0")
 
 	changed := webWith(1, "data")
 	changed.Spec.Volumes[0].Size = "1Gi"
 	changed.Spec.Processes[0].User, changed.Spec.Processes[0].WorkingDir = "nobody", "${volume.data}"
-	warnings := o.run("delete sts web", o.applying(changed))
+	warnings := o.run(o.applying(changed))
 	o.wantText(warnings, "cannot shrink")
 	o.wantText(warnings, "Change the owner of data-web-0")
 	o.wantServed(data)

@@ -99,8 +99,8 @@ func (v *View) redefineAdvice(s *Set, snapshot *Snapshot) string {
 	if revision == nil || revision.Hash == s.Revision {
 		return "Apply a definition with the snapshot's volumes first"
 	}
-	command := fmt.Sprintf("supctl rollout undo %s --to-revision %d", s.Meta.Name, revision.Number)
-	return "Return to the snapshot's definition first: " + spec.WithNamespace(command, s.Meta.Namespace)
+	command := fmt.Sprintf("supctl rollout undo %s --to-revision %d --confirm %[1]s", s.Meta.Name, revision.Number)
+	return "Return to the snapshot's definition first, which lacks the volumes that were added since: " + spec.WithNamespace(command, s.Meta.Namespace)
 }
 
 // LaterVolumes returns the volumes that a resizing restore abandons without a copy to replace them: those that are not in the

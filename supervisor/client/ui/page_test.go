@@ -228,6 +228,27 @@ func TestActionOnChangedObjectIsRefused(t *testing.T) {
 	check(t, s.post(form), "Accepted")
 }
 
+func TestActionWithARiskNeedsItsName(t *testing.T) {
+	t.Parallel()
+	n := healthy()
+	larger := webVersion("2")
+	larger.Spec.Volumes = append(larger.Spec.Volumes, spec.VolumeSpec{Name: "log"})
+	n.Put(larger)
+	for range 4 {
+		n.Advance(time.Minute)
+		n.Settle()
+	}
+
+	s := serveCluster(t, n).enter()
+	check(t, s.get("action?ask=undo&name=web"), "would start without the data in", "Type web to confirm")
+	before := n.View().Index
+	check(t, s.post(s.form("ask=undo&name=web")), "Cannot roll back statefulset")
+	if n.View().Index != before {
+		t.Error("an action that was not confirmed changed the cluster")
+	}
+	check(t, s.post(s.form("ask=undo&name=web&confirm=web")), "Accepted")
+}
+
 // follow opens a page's event stream. The returned function waits for a message that contains a text, and returns it.
 func (s *site) follow(path string) func(text string) string {
 	r := s.request(path, nil)

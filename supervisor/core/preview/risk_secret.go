@@ -44,7 +44,11 @@ func overriddenRisks(v *state.View, ns, name string, changes func(key string) bo
 		for _, m := range v.SetMembers(ns, set) {
 			for _, c := range m.Seen.SecretComparisons {
 				isCurrent := m.Desired == state.DesiredRun && m.Seen.Epoch == m.Epoch
-				if isCurrent && c.Secret == name && c.Result == spec.ValueSame && changes(c.Key) {
+				switch {
+				case !isCurrent || c.Secret != name || !changes(c.Key):
+				case c.Result == spec.ValueDiffers:
+					return nil
+				case c.Result == spec.ValueSame:
 					nodes, files = xslices.AppendNew(nodes, m.Node), xslices.AppendNew(files, c.Path)
 				}
 			}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"supd/raftstore/state"
+	"supd/supervisor/core/preview"
 	"supd/supervisor/spec"
 )
 
@@ -75,7 +76,7 @@ func TestSettingsKeepTheProgramInAnImage(t *testing.T) {
 		}
 
 		template, _ = im.Settle(template)
-		if got := storedImageData(&template, "main"); !slices.Equal(got, image.Config.Volumes) {
+		if got := preview.ImageDataOf(&template, "main"); !slices.Equal(got, image.Config.Volumes) {
 			t.Errorf("with the settings %v: got the stored directories %q, want %q", settings, got, image.Config.Volumes)
 		}
 		im.old, im.revision = &state.Set{Spec: im.set.Spec}, &state.Revision{Template: template}
