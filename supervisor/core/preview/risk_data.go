@@ -143,9 +143,11 @@ func (c relayout) unkeptData(after *state.View) []api.Risk {
 	return nil
 }
 
-// skippedLeaves covers a set that is created with fewer members than the deleted one whose volumes it reuses.
+// skippedLeaves covers a set that is created with fewer members than the deleted one whose volumes it reuses. An afterLeave
+// hook is the program's own way to do without onLeave.
 func (c relayout) skippedLeaves() []api.Risk {
-	if c.before.Set(c.set.Meta.Namespace, c.set.Meta.Name) != nil || !c.to.template.Hooked(spec.HookOnLeave) {
+	dependsOnHook := c.to.template.Hooked(spec.HookOnLeave) && !c.to.template.Hooked(spec.HookAfterLeave)
+	if !dependsOnHook || c.before.Set(c.set.Meta.Namespace, c.set.Meta.Name) != nil {
 		return nil
 	}
 

@@ -14,6 +14,7 @@ import (
 
 	"supd/supervisor/client"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 	"supd/supervisor/test/servertest"
 	"supd/supervisor/test/waittest"
 )
@@ -66,7 +67,7 @@ type changed struct {
 
 func (c *changed) try(change servertest.Change) error {
 	was, is := change.Definitions(c.name, c.word)
-	if err := c.put(was, nil); err != nil {
+	if err := c.put(was, client.WriteOptions{}, nil); err != nil {
 		return fmt.Errorf("applying the initial definition: %w", err)
 	}
 	p, err := c.api.Preview(c.t.Context(), client.PreviewRequest{StatefulSet: is}, client.WriteOptions{})
@@ -76,7 +77,8 @@ func (c *changed) try(change servertest.Change) error {
 	}
 	before := c.lives()
 	var restarted []string // the restarted members, in the order in which they were seen
-	err = c.put(is, func() error {
+	confirmed := client.WriteOptions{Confirm: xslices.Map(p.Risks, func(risk client.Risk) string { return risk.Name })}
+	err = c.put(is, confirmed, func() error {
 		now := c.lives()
 		for _, name := range slices.Backward(slices.Sorted(maps.Keys(now))) { // on a busy machine, one scan may find two restarts
 			if before[name] != "" && before[name] != now[name] && !slices.Contains(restarted, name) {
@@ -121,10 +123,10 @@ func (c *changed) lives() map[string]string {
 }
 
 // put applies a definition and waits until it is rolled out. It calls look repeatedly while it waits, and once afterwards.
-func (c *changed) put(s *spec.StatefulSet, look func() error) error {
+func (c *changed) put(s *spec.StatefulSet, o client.WriteOptions, look func() error) error {
 	ctx, cancel := context.WithTimeout(c.t.Context(), waittest.Patience)
 	defer cancel()
-	written, _, err := c.api.PutStatefulSet(ctx, s, client.WriteOptions{})
+	written, _, err := c.api.PutStatefulSet(ctx, s, o)
 	for done := false; err == nil && !done; {
 		var now *spec.StatefulSet
 		now, _, err = client.Get[spec.StatefulSet](ctx, c.api, client.StatefulSets, spec.DefaultNS, c.name, client.ReadOptions{Consistent: true})
