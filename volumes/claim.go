@@ -62,8 +62,13 @@ func (p *Pool) noteRunning(c Claim, volumeDir *folder, h *claimRecord) (changed 
 	p.reserveNote(v.marker)
 
 	changed, err = p.noteMount(volumeDir, h)
-	if err != nil || h.HasMarks {
+	if err != nil || (h.HasMarks && h.SingleMarks) {
 		return changed, err
+	}
+
+	h.SingleMarks = true
+	if h.HasMarks {
+		return true, p.dropOldMarks(volumeDir)
 	}
 	return true, p.markRun(context.Background(), volumeDir, h)
 }

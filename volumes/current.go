@@ -22,12 +22,12 @@ func (h claimRecord) mark() spec.RunMark { return spec.RunMark{Epoch: h.Epoch, E
 // show. The log has most of them. A stop at the host's shutdown never reaches the log, so the node's own note of it counts too.
 func (p *Pool) lastRun(v place) spec.RunMark { return newestOf(v.claim.Run, p.notedRun(v.marker)) }
 
-// whyOutdated checks whether a volume directory is a copy that lacks some of the member's data, so that the member must not start on
+// whyOutdated checks whether a volume directory is a copy that differs from the member's data, so that the member must not start on
 // it. It returns the explanation for the user, or "" if the directory is up to date. h is the directory's claim file.
 //
 // The directory is an older copy if its claim file or its first run mark is behind lastRun, because the member then wrote to the
 // original after the copying began. It is an unfinished copy if its last run mark, which rsync copies after the data, is missing or
-// behind the first.
+// behind the first. It is a mixed copy if it still has the run marks of an earlier pass.
 func (p *Pool) whyOutdated(volumeDir *folder, h claimRecord, lastRun spec.RunMark) (why string, err error) {
 	first, firstErr := p.disk.readRunMarks(volumeDir, firstMarkDir)
 	last, lastErr := p.disk.readRunMarks(volumeDir, lastMarkDir)
@@ -43,6 +43,9 @@ func (p *Pool) whyOutdated(volumeDir *folder, h claimRecord, lastRun spec.RunMar
 		why = fmt.Sprintf(older+"it was last used in epoch %d, but the member has since run in epoch %d", h.Epoch, lastRun.Epoch)
 	case newestOf(first...).Before(lastRun):
 		why = fmt.Sprintf(older+"the copying began before the member's run in epoch %d ended", h.Epoch)
+	case h.isMixed(volumeDir, first), h.isMixed(volumeDir, last):
+		why = "has the files of more than one pass of a copy, as after rsync without --delete. " +
+			"It may contain files that the member had deleted, and a database can lose data by reading them"
 	case len(last) == 0, newestOf(last...).Before(newestOf(first...)):
 		why = "is an unfinished copy of the member's data: it lacks the current file in " + lastMarkDir + ", which rsync copies last"
 	default:
@@ -115,12 +118,10 @@ func (p *Pool) Examine(c Claim, runningEpoch uint64) (dir Dir, isCopy bool, err 
 	if err != nil {
 		return Dir{}, false, err
 	}
-
-	dir, err = p.describe(volumeDir, v)
-	return dir, isCopy, err
+	return v.where(), isCopy, nil
 }
 
-// notOutdated refuses a volume directory that is an older or unfinished copy, because its member would lose writes by starting on it.
+// notOutdated refuses a volume directory that is an older, unfinished or mixed copy, because its member would lose writes by starting on it.
 func (p *Pool) notOutdated(volumeDir *folder, v place) error {
 	// The required mark is read first. A start in between could otherwise make the member's own directory look outdated.
 	last := p.lastRun(v)

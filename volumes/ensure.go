@@ -60,10 +60,7 @@ func (p *Pool) Ensure(ctx context.Context, c Claim) (dir Dir, err error) {
 		if err := p.checkComplete(volumeDir, v); err != nil {
 			return Dir{}, err
 		}
-		if err := p.checkData(volumeDir, v); err != nil {
-			return v.where(), err
-		}
-		return p.describe(volumeDir, v)
+		return v.where(), p.checkData(volumeDir, v)
 	case !isMissing(err):
 		return Dir{}, err
 	case c.Made:

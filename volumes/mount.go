@@ -55,7 +55,7 @@ func (p *Pool) dataMount(volumeDir *folder) (m dataMount, err error) {
 }
 
 // checkData refuses a volume directory that does not hold the member's latest data, because the member would silently continue without
-// some of its writes. Either the directory is an older or unfinished copy, or the member's own disk is not mounted at the data
+// some of its writes. Either the directory is an older, unfinished or mixed copy, or the member's own disk is not mounted at the data
 // directory, or a different or empty disk is.
 //
 // An administrator can override the refusal once, by creating the file acceptName. The present contents then become the member's data.

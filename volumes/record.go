@@ -32,6 +32,8 @@ type claimRecord struct {
 	Ended bool `json:"ended,omitempty"`
 	// HasMarks means that the volume has its two run marks, which then take the place of Ended.
 	HasMarks bool `json:"has_marks,omitempty"`
+	// SingleMarks means that each of the two directories had only one run mark while Epoch ran, so any other came with a copy.
+	SingleMarks bool `json:"single_marks,omitempty"`
 	// Born is the creation time of the directory in which Epoch was started, in nanoseconds since 1970.
 	Born int64 `json:"born,omitempty"`
 }

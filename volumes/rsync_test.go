@@ -1,6 +1,7 @@
 package volumes_test
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -13,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"supd/supervisor/spec"
 	"supd/supervisor/test/waittest"
 	"supd/volumes"
 )
@@ -141,9 +143,6 @@ func TestACompleteCopyStartsWhateverChangesInItsData(t *testing.T) {
 		if err := m.startOnCopy(); err != nil {
 			m.Fatalf("a complete copy by %s is refused: %v", script, err)
 		}
-		if why := ensure(m.T, m.pool, m.claim).WhyMixed; why != "" {
-			m.Errorf("a complete copy by %s gets the warning %q", script, why)
-		}
 	})
 }
 
@@ -174,17 +173,8 @@ func (m *copiedMember) expectRefusalUnlessComplete() {
 		return // rsync has copied all of the data, so the copy may start
 	}
 
-	// A pass without --delete can be cut after its last file. The copy then lacks nothing, but keeps the files that were deleted.
-	err := m.startOnCopy()
-	hasOnlyLeftovers := strings.Count(differences, "Only in "+m.copied) == strings.Count(differences, "\n")
-	if err == nil && hasOnlyLeftovers {
-		if ensure(m.T, m.pool, m.claim).WhyMixed == "" {
-			m.Errorf("a copy with deleted files starts without a warning:\n%s", differences)
-		}
-		return
-	}
-
 	// A copy that ends before the first of supd's own files is not even recognized as the volume.
+	err := m.startOnCopy()
 	if !errors.Is(err, volumes.ErrOutdated) && !errors.Is(err, volumes.ErrForeign) {
 		m.Errorf("an incomplete copy got %v, want a refusal:\n%s", err, differences)
 	}
@@ -243,27 +233,120 @@ func TestAnRsyncThatOverlapsAStopIsRefused(t *testing.T) {
 	})
 }
 
-func TestACopyWithTheFilesOfTwoPassesStartsWithAWarning(t *testing.T) {
+// restart runs the member for one more epoch, and leaves it running.
+func (m *copiedMember) restart() {
+	m.Helper()
+	ensure(m.T, m.pool, m.claim)
+	m.claim.Run = spec.RunMark{Epoch: m.claim.Run.Epoch + 1}
+	must(m.T, m.pool.Take(m.claim, m.claim.Run.Epoch, "n1"))
+}
+
+// stopAgain ends the epoch that restart has begun.
+func (m *copiedMember) stopAgain() {
+	m.Helper()
+	_, err := m.pool.End(m.Context(), m.claim, m.claim.Run.Epoch, true)
+	must(m.T, err)
+	m.claim.Run.Ended = true
+}
+
+// dropClaimFields removes fields from the claim file, as a release does that does not know them.
+func (m *copiedMember) dropClaimFields(names ...string) {
+	path := filepath.Join(m.dir.VolumeDir, "claim")
+	var fields map[string]json.RawMessage
+	must(m.T, json.Unmarshal([]byte(read(m.T, path)), &fields))
+	for _, name := range names {
+		delete(fields, name)
+	}
+	text, err := json.Marshal(fields)
+	must(m.T, err)
+	write(m.T, path, string(text))
+}
+
+func TestACopyWithTheFilesOfTwoPassesIsRefused(t *testing.T) {
 	t.Parallel()
-	for name, earlierPass := range map[string]string{"complete": plainRsync, "interrupted": plainRsync + " --exclude /z-mark"} {
-		t.Run("the first pass was "+name, func(t *testing.T) {
+	for name, c := range map[string]struct {
+		firstPass     string
+		runsInBetween bool
+		unknownFields []string
+	}{
+		"the first pass was complete":                       {firstPass: plainRsync},
+		"the first pass was interrupted":                    {firstPass: plainRsync + " --exclude /z-mark"},
+		"the first pass was in an earlier run":              {plainRsync, true, nil},
+		"the file system has no creation times":             {plainRsync, true, []string{"born"}},
+		"release 0.9.0 ran the member":                      {plainRsync, true, []string{"single_marks"}},
+		"release 0.9.0 ran the member, without those times": {plainRsync, false, []string{"single_marks", "born"}},
+	} {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			withCopiedMembers(t, 1, func(m *copiedMember) {
-				m.copyWith(earlierPass)
+				log := filepath.Join(m.dir.Data, "log")
+				write(m.T, log, "old pages")
+				m.copyWith(c.firstPass)
+				must(m.T, os.Remove(log))
 				m.stop()
+				if c.runsInBetween {
+					m.restart()
+					m.stopAgain()
+				}
+				m.dropClaimFields(c.unknownFields...)
 				m.copyWith(plainRsync)
-				must(m.T, m.startOnCopy())
-				must(m.T, m.pool.Take(m.claim, 4, "n1"))
 
-				why := ensure(m.T, m.pool, m.claim).WhyMixed
-				_, command, hasCommand := strings.Cut(why, "run: ")
-				if !hasCommand {
-					m.Fatalf("got the warning %q, want one with a command", why)
+				original := filepath.Join(m.TempDir(), "original")
+				m.copyWith(`cp -a "$1" ` + original)
+				if err := m.startOnCopy(); !errors.Is(err, volumes.ErrOutdated) || !strings.Contains(err.Error(), "more than one pass") {
+					m.Fatalf("got %v, want the refusal of a mixed copy", err)
 				}
-				m.copyWith(command)
-				if why := ensure(m.T, m.pool, m.claim).WhyMixed; why != "" {
-					m.Errorf("after %s, got the warning %q, want none", command, why)
-				}
+
+				// The member keeps waiting while the next pass is between the two marks.
+				m.copyWith(`rsync -aHAXS --delete ` + original + `/a-mark "$1/"`)
+				wantOutdated(m.T, m.pool, m.claim)
+				m.copyWith(`rsync -aHAXS --delete ` + original + `/ "$1/"`)
+				m.restart()
+			})
+		})
+	}
+}
+
+// wantExactCopyToStart stops the member, and starts it on a copy.
+func (m *copiedMember) wantExactCopyToStart() {
+	m.Helper()
+	m.stopAgain()
+	m.copyWith(exactRsync)
+	if err := m.startOnCopy(); err != nil {
+		m.Errorf("an exact copy is refused: %v", err)
+	}
+}
+
+func TestAMixedCopyStartsOnceItIsAccepted(t *testing.T) {
+	t.Parallel()
+	withCopiedMembers(t, 1, func(m *copiedMember) {
+		m.copyWith(plainRsync)
+		m.stop()
+		m.copyWith(plainRsync + `; touch "$2/accept"`)
+		must(m.T, m.startOnCopy())
+		m.restart()
+		m.wantExactCopyToStart()
+	})
+}
+
+func TestAMemberThatHasRunOnAMixedCopyKeepsStarting(t *testing.T) {
+	t.Parallel()
+	for name, upgrade := range map[string]func(m *copiedMember){
+		"it runs during the upgrade":       func(m *copiedMember) { must(m.T, m.pool.NoteRunning(m.claim)) },
+		"it is stopped during the upgrade": func(m *copiedMember) { m.stopAgain(); m.restart() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			withCopiedMembers(t, 1, func(m *copiedMember) {
+				m.stop()
+				m.restart()
+
+				// Release 0.9.0 leaves this behind when it starts a member on a mixed copy.
+				m.copyWith(`touch "$1/a-mark/3.running" "$1/z-mark/3.running"`)
+				m.dropClaimFields("single_marks")
+
+				upgrade(m)
+				m.wantExactCopyToStart()
 			})
 		})
 	}

@@ -3,7 +3,7 @@ package volumes
 import (
 	"context"
 	"fmt"
-	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -59,7 +59,7 @@ func (d disk) readRunMarks(in *folder, name string) (all []spec.RunMark, err err
 
 // writeRunMark durably makes m the run mark in the subdirectory name of in. It renames the newest existing mark instead of writing a
 // file, so that it also works on a full disk. It creates the directory and the mark only if they are missing. Older marks stay, because
-// they are the evidence of a mixed copy (see describe).
+// they are the evidence of a mixed copy (see isMixed).
 func (d disk) writeRunMark(in *folder, name string, m spec.RunMark) error {
 	all, err := d.readRunMarks(in, name)
 	if err != nil {
@@ -109,29 +109,52 @@ func (p *Pool) markRun(ctx context.Context, volumeDir *folder, h *claimRecord) e
 	return nil
 }
 
-// describe returns a volume's paths, with a warning if the directory mixes the files of several copies. Repeating rsync without
-// --delete leaves old run marks behind, and with them any files that the member had deleted in between, which can corrupt a database.
-// The directory is not refused, because supd cannot determine whether the member did delete any file.
-func (p *Pool) describe(volumeDir *folder, v place) (Dir, error) {
-	var leftovers []string
-	for _, name := range []string{firstMarkDir, lastMarkDir} {
-		all, err := p.disk.readRunMarks(volumeDir, name)
-		if err != nil {
-			return Dir{}, err
-		}
-		for _, m := range all {
-			if m != newestOf(all...) {
-				leftovers = append(leftovers, spec.ShellWord(filepath.Join(volumeDir.path, name, runMarkName(m))))
-			}
-		}
+// isMixed reports whether a volume directory has the files of several passes of a copy, given the marks in one of its two mark
+// directories. Repeating rsync without --delete leaves old run marks behind, and with them any files that the member had deleted in
+// between. A database that finds an old log beside its newer files can replay it, and lose committed data.
+//
+// Release 0.9.0 started members on such directories, and kept the old marks. A member that has run there has its only current data
+// there, so a refusal would save nothing, and another copy would discard its writes. Unless the claim file rules that case out, old
+// marks therefore count only if they must have arrived after the last start: the directory is not the one in which that start took
+// place, or it has both marks of that start's epoch.
+func (h claimRecord) isMixed(volumeDir *folder, marks []spec.RunMark) bool {
+	if len(marks) < 2 {
+		return false
 	}
+	hasStartAndStop := slices.Contains(marks, spec.RunMark{Epoch: h.Epoch}) && slices.Contains(marks, spec.RunMark{Epoch: h.Epoch, Ended: true})
+	return h.SingleMarks || h.isCopy(volumeDir) || hasStartAndStop
+}
 
-	dir := v.where()
-	if len(leftovers) > 0 {
-		dir.WhyMixed = volumeDir.path + " has the files of more than one copy, as after rsync without --delete. " +
-			"It may contain files that the member had deleted, and a database can lose data by reading them. " +
-			"If the member has not started on it yet, copy the original directory again with rsync --delete. " +
-			"Otherwise, that would discard the member's new writes, so check its data instead. To end this warning, run: rm " + strings.Join(leftovers, " ")
+// dropOldMarks durably removes all but the newest run marks of a directory on which a member runs. Every later copy would otherwise
+// inherit the old marks, and be refused as mixed although it is exact.
+func (p *Pool) dropOldMarks(volumeDir *folder) error {
+	for _, name := range []string{firstMarkDir, lastMarkDir} {
+		if err := p.disk.keepNewestMark(volumeDir, name); err != nil {
+			return err
+		}
 	}
-	return dir, nil
+	return nil
+}
+
+func (d disk) keepNewestMark(in *folder, name string) error {
+	all, err := d.readRunMarks(in, name)
+	if err != nil || len(all) < 2 {
+		return err
+	}
+	dir, err := d.open(in, name)
+	if err != nil {
+		return err
+	}
+	defer dir.close()
+
+	newest := newestOf(all...)
+	for _, m := range all {
+		if m == newest {
+			continue
+		}
+		if err := d.unlink(dir, runMarkName(m)); err != nil {
+			return err
+		}
+	}
+	return d.sync(dir)
 }

@@ -76,6 +76,4 @@ type Dir struct {
 	// VolumeDir holds the marker, the claim and the locks. Data is the member's directory in it.
 	VolumeDir string
 	Data      string
-	// WhyMixed is a warning if Ensure or Examine has found the files of several copies there.
-	WhyMixed string
 }

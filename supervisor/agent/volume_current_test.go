@@ -207,31 +207,46 @@ func TestACopyThatBeginsAfterAStopIsCurrentOnASlowDisk(t *testing.T) {
 	}
 }
 
-func TestAMixedCopyIsReportedBeforeAndAfterItsStart(t *testing.T) {
+func TestAMixedCopyIsRefusedUntilItIsExact(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, w *fixture) {
 		defer w.oneRunning(withVolume, sleeper("main"))()
-		wantReason := func(when, want string) {
-			t.Helper()
-			if got := w.View().Volume("default", "data-web-0").Reason; got != want {
-				t.Fatalf("%s, the volume has the reason %q, want %q", when, got, want)
-			}
-		}
 		w.stopSettled()
-		leftover := filepath.Join(w.View().Volume("default", "data-web-0").Path, "..", "z-mark", "0.running")
+		exact := w.copyVolume(t)
+		leftover := filepath.Join(w.View().Volume("default", "data-web-0").Path, "..", "a-mark", "0.running")
 		if err := os.WriteFile(leftover, nil, 0o644); err != nil {
 			t.Fatal(err)
 		}
+
 		settle(10 * time.Second)
-		wantReason("before the start", spec.ReasonMixedCopy)
-
-		w.wantStart(t, "")
-		wantReason("after the start", spec.ReasonMixedCopy)
-
-		if err := os.Remove(leftover); err != nil {
-			t.Fatal(err)
+		if got := w.View().Volume("default", "data-web-0").Reason; got != spec.ReasonVolumeOutdated {
+			t.Errorf("before the start, the volume has the reason %q, want %s", got, spec.ReasonVolumeOutdated)
 		}
-		settle(10 * time.Second)
-		wantReason("without the earlier mark", "")
+		w.wantStart(t, spec.ReasonVolumeOutdated)
+
+		exact.swap()
+		settle(time.Minute)
+		w.want(0, spec.MemberRunning, true)
+	})
+}
+
+func TestTheStoredWarningAboutAMixedCopyEnds(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T, w *fixture) {
+		w.oneRunning(withVolume, sleeper("main"))()
+		reason := func() string { return w.View().Volume("default", "data-web-0").Reason }
+		vol := w.View().Volume("default", "data-web-0")
+		warning := state.VolumeReport{Namespace: "default", Name: vol.Name(), UID: vol.UID, Event: state.VolumeTrouble, Reason: "MixedCopy"}
+		node := w.View().Node("n1")
+		w.propose(&state.Report{Node: "n1", Run: node.Run, Seq: node.Seq + 1, Volumes: []state.VolumeReport{warning}})
+		if reason() != "MixedCopy" {
+			t.Fatalf("the volume has the reason %q, want the one that release 0.9.0 has reported", reason())
+		}
+
+		defer w.running(nil)()
+		settle(20 * time.Second)
+		if reason() != "" || !w.member(0).Ready() {
+			t.Errorf("the volume has the reason %q, and its member is %+v. Want no reason, and a ready member", reason(), w.member(0).Seen)
+		}
 	})
 }

@@ -131,7 +131,6 @@ const (
 	ReasonSecondCluster     = "SecondCluster"
 	ReasonVolumeElsewhere   = "VolumeElsewhere"
 	ReasonOldVolumeWritten  = "OldVolumeWritten"
-	ReasonMixedCopy         = "MixedCopy"
 	ReasonStopNotMarked     = "StopNotMarked"
 	ReasonVolumeInUse       = "VolumeInUse"
 	ReasonVolumeMissing     = "VolumeMissing"

@@ -100,17 +100,16 @@ func (mb *Member) endRun(ctx context.Context, vol *state.Volume, wasRunning bool
 	}
 }
 
-// reportUsable reports a directory that its member may use. A warning about it waits until the log has its path.
+// reportUsable reports a directory that its member may use.
 func (o *Options) reportUsable(vol *state.Volume, dir volumes.Dir) {
-	if dir.WhyMixed != "" && vol.Made && vol.Path == dir.Data {
-		o.Reporter.Volume(volumeReport(vol, state.VolumeTrouble, "", failure.Newf(spec.ReasonMixedCopy, "%s", dir.WhyMixed)))
-		return
-	}
 	o.Reporter.Volume(volumeReport(vol, state.VolumeMade, dir.Data, nil))
 }
 
-// findReplaced reports, when due, the running members whose directory has been replaced with a copy. It also reports outdated and
-// mixed copies, so that an administrator learns of them before any member writes to a new disk.
+// formerMixedReason is the warning that release 0.9.0 stored for a mixed copy. The first check replaces it with a refusal, or ends it.
+const formerMixedReason = "MixedCopy"
+
+// findReplaced reports, when due, the running members whose directory has been replaced with a copy. It also reports outdated
+// copies, so that an administrator learns of them before any member writes to a new disk.
 func (t *trash) findReplaced(v *state.View, now time.Time) {
 	if now.Before(t.replacedAt) || !v.Supports(state.RunMarks) {
 		return
@@ -132,9 +131,9 @@ func (t *trash) checkReplaced(v *state.View, vol *state.Volume) error {
 	dir, isCopy, err := t.pool.Examine(ClaimOf(&v.Cluster, vol), epoch)
 
 	// Any other reason comes from a start or a stop, and only the next start ends it.
-	mayEnd := vol.Reason == spec.ReasonMixedCopy || vol.Reason == spec.ReasonVolumeOutdated
+	mayEnd := vol.Reason == formerMixedReason || vol.Reason == spec.ReasonVolumeOutdated
 	switch {
-	case errors.Is(err, volumes.ErrOutdated) && (vol.Reason == "" || vol.Reason == spec.ReasonMixedCopy):
+	case errors.Is(err, volumes.ErrOutdated) && (vol.Reason == "" || vol.Reason == formerMixedReason):
 		t.opts.Reporter.Volume(volumeReport(vol, state.VolumeTrouble, "", failure.Of(err)))
 	case err != nil:
 		return err
@@ -143,7 +142,7 @@ func (t *trash) checkReplaced(v *state.View, vol *state.Volume) error {
 		t.opts.Reporter.Volume(volumeReport(vol, state.VolumeTrouble, "", failure.Newf(spec.ReasonVolumeOutdated,
 			"%s is a copy, and member %s still writes to the directory that it was started with. Stop the member, and copy that directory again",
 			dir.VolumeDir, vol.Member())))
-	case mayEnd, vol.Reason == "" && dir.WhyMixed != "":
+	case mayEnd:
 		t.opts.reportUsable(vol, dir)
 	}
 	return nil

@@ -209,7 +209,7 @@ func (l *problemList) addVolumes() {
 			p.Title = vol.Name() + " has an error on node " + vol.Node
 			p.Message = vol.Message
 			p.Next = x.Next
-			if warnsAboutCopy(vol) {
+			if vol.Reason == spec.ReasonStopNotMarked { // it does not keep the member from starting
 				p.Severity, p.Title = api.SeverityWarning, "a copy of "+vol.Name()+" on node "+vol.Node+" cannot be verified"
 			}
 			if vol.Reason == "" {

@@ -303,15 +303,8 @@ var reasons = []Reason{
 	{
 		spec.ReasonVolumeOutdated,
 		lasting,
-		"supd uses a directory only if it has seen its member's last run, because an older copy lacks the latest writes",
+		"supd uses a copy of a directory only if it is exact, because an older copy lacks the latest writes, and a copy of several passes keeps files that the member had deleted",
 		"the member starts when the directory that it last used is back, or after you accept the copy with the command in the message",
-		"supctl explain volume/{volume}",
-	},
-	{
-		spec.ReasonMixedCopy,
-		lasting,
-		"a copy that was updated without deleting old files can have files that the member had deleted. The member still starts on it",
-		"the warning ends with the command in the message. Do not copy over a directory on which the member has run",
 		"supctl explain volume/{volume}",
 	},
 	{

@@ -128,11 +128,6 @@ func explainVolume(v *state.View, vol *state.Volume) api.Explanation {
 	return x
 }
 
-// warnsAboutCopy reports whether a volume's reason is only a warning, which does not keep its member from starting.
-func warnsAboutCopy(vol *state.Volume) bool {
-	return vol.Reason == spec.ReasonMixedCopy || vol.Reason == spec.ReasonStopNotMarked
-}
-
 // explainVolumeError replaces the advice in x for a volume whose node reports an error.
 func explainVolumeError(x *api.Explanation, vol *state.Volume) {
 	x.Actual += ": " + vol.Reason + ", " + vol.Message
@@ -140,7 +135,7 @@ func explainVolumeError(x *api.Explanation, vol *state.Volume) {
 		explainWritten(x, vol)
 		return
 	}
-	if vol.Phase == spec.VolumeCopying || warnsAboutCopy(vol) {
+	if vol.Phase == spec.VolumeCopying || vol.Reason == spec.ReasonStopNotMarked {
 		x.Rule, x.Next = reasonNamed(vol.Reason).Rule, reasonNamed(vol.Reason).Next
 		return
 	}
