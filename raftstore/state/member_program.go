@@ -27,7 +27,7 @@ type ProgramReport struct {
 	InLayer string `json:"inLayer,omitempty"`
 	// KeptLayer is the path on the node of such data from an earlier start.
 	KeptLayer string `json:"keptLayer,omitempty"`
-	// Notices has a line for each condition of a running database that users should know about. Only LibrariesNotice affects a decision.
+	// Notices has a line for each condition of a running database that users should know about. Only LibrariesNotice and FilesNotice affect decisions.
 	Notices NoticeList `json:"notices,omitempty"`
 }
 

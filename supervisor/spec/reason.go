@@ -155,6 +155,7 @@ const (
 	ReasonIsolated          = "Isolated"
 	ReasonNeedsRebuild      = "NeedsRebuild"
 	ReasonNoFailover        = "NoFailover"
+	ReasonHandoverLoss      = "HandoverLoss"
 	ReasonPromotionFailed   = "PromotionFailed"
 	ReasonNoPrimary         = "NoPrimary"
 	ReasonNotStreaming      = "NotStreaming"

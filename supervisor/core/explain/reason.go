@@ -100,6 +100,13 @@ var reasons = []Reason{
 		"supctl describe sts {set}",
 	},
 	{
+		spec.ReasonHandoverLoss,
+		lasting,
+		"a planned change of primary must not lose access rules, settings or replication slots, or use indexes with another sort order",
+		"the primary keeps running until you remove the cause, or confirm a switchover",
+		"supctl describe sts {set}",
+	},
+	{
 		spec.ReasonNoFailover,
 		patient,
 		"a replica can take over from the primary only while one replica has caught up and all replicas are running",

@@ -20,7 +20,7 @@ const slotNotices = "slots"
 // noticePredicates explains the known words of Findings.Notice, in words that follow a member's name.
 var noticePredicates = map[string]string{
 	"slots": "has replication slots, which a change of primary drops. Their consumers must then create them again",
-	"slots-no-failover": "has logical replication slots without the failover option, which a change of primary drops. " +
+	state.NoticeLocalSlots: "has logical replication slots without the failover option, which a change of primary drops. " +
 		"Disable each subscription, and run on its subscriber: ALTER SUBSCRIPTION name SET (failover = true). " +
 		"Stop any other consumer, and run in a replication connection: ALTER_REPLICATION_SLOT name (FAILOVER true)",
 	"slots-invalid": "has a logical replication slot that has been invalidated, so its consumer receives nothing. " +

@@ -170,6 +170,12 @@ var gates = []gate{
 		stopOneMember: "is the primary, and will be stopped once a replica can take over (%s)",
 		switchover:    "will be stopped for the switchover once a replica can take over (%s)",
 	}},
+	{check: (*disruption).handoverLosesNothing, reason: spec.ReasonHandoverLoss, servingOnly: true, waits: map[disruptionKind]string{
+		drainNode:     "is the primary, and is not drained yet, because %s",
+		moveMember:    "is the primary, and is not stopped to switch volumes yet, because %s",
+		scaleDown:     "is the primary, and is not removed yet, because %s",
+		stopOneMember: "is the primary, and is not stopped yet, because %s",
+	}},
 	{check: (*disruption).canBeAsked, reason: spec.ReasonNodeLost, waits: map[disruptionKind]string{
 		recreateMember: "will have its mayStop probe checked once node %s is reachable again%s",
 	}},

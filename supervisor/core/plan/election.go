@@ -189,12 +189,13 @@ func (p *planner) elect(w *setPlan, r *state.Replication) {
 		winner = nil
 	}
 
-	keepsRole := p.keepsRoleThroughRestart(w, r, last, winner)
+	whyKept := p.whyLastKeepsRole(w, r, last, winner)
+	keepsRole := whyKept != ""
 	switch {
 	case keepsRole && lastIsBack && last.Report().HasStatus:
 		p.returnRole(w, r, last, winner)
 	case keepsRole:
-		p.waitForRestart(w, r, last, winner)
+		p.waitForRestart(w, r, last, whyKept)
 	case winner != nil && prefersReplica:
 		p.promote(w, winner)
 	case lastIsBack && (!prefersReplica || !replicaExpected): // it is preferred, or the replicas cannot win in time
@@ -295,10 +296,12 @@ func (p *planner) betterIsApplying(w *setPlan, r *state.Replication, winner *sta
 //
 // The promotion of a replica that lacks a replication slot loses that slot permanently, so this fault outweighs a disk that is merely
 // low on space. After a failure of the primary, a full disk comes first, because writes must resume. In a planned change, libraries
-// and slots come first.
+// and slots come first. A replica that differs from the last primary does accept writes, so a failover never waits for another one.
 func handicaps(w *setPlan, r *state.Replication) []func(*state.Member) bool {
 	if r.Cause == state.PrimaryStopped { // the switchover was allowed because a replica has all slots
-		return []func(*state.Member) bool{w.lacksLibraries, (*state.Member).LacksSlots, (*state.Member).IsFull, w.leavesOthersBehind, (*state.Member).LacksRoom}
+		return []func(*state.Member) bool{
+			w.lacksLibraries, (*state.Member).LacksSlots, (*state.Member).IsFull, w.differsFromLast, w.leavesOthersBehind, (*state.Member).LacksRoom,
+		}
 	}
 	return []func(*state.Member) bool{(*state.Member).IsFull, (*state.Member).LacksSlots, w.leavesOthersBehind, (*state.Member).LacksRoom}
 }
@@ -306,6 +309,41 @@ func handicaps(w *setPlan, r *state.Replication) []func(*state.Member) bool {
 // leavesOthersBehind reports whether some member of the set could not follow m if m were the primary.
 func (w *setPlan) leavesOthersBehind(m *state.Member) bool {
 	return slices.ContainsFunc(w.members, func(other *state.Member) bool { return other.WhyCannotFollow(m) != "" })
+}
+
+// differsFromLast reports whether m is known to serve clients differently than the last primary did.
+func (w *setPlan) differsFromLast(m *state.Member) bool {
+	last := w.member(state.ReplicationOf(w.set).Last)
+	return last != nil && m.DiffersFrom(last)
+}
+
+// whyLastKeepsRole returns a clause that says why the last primary gets its role back instead of winner, or "". Either may be nil.
+func (p *planner) whyLastKeepsRole(w *setPlan, r *state.Replication, last, winner *state.Member) string {
+	switch {
+	case p.keepsRoleThroughRestart(w, r, last, winner):
+		return "no member may be able to follow " + winner.Name()
+	case winner != nil && p.restartsInRole(w, r, last, winner):
+		return winner.Name() + " may have other access rules, settings or collations"
+	}
+	return ""
+}
+
+// restartsInRole reports whether a rollout or a restart gives the role back to the last primary, which may be nil, because the replica
+// that would take over differs from it. The promotion would silently replace the primary's access rules and settings, or use its indexes
+// with another sort order, whereas the wait only pauses writes. The rule ends if the start fails, or after state.UsualReboot.
+func (p *planner) restartsInRole(w *setPlan, r *state.Replication, last, replica *state.Member) bool {
+	isUnrequestedChange := r.Cause == state.PrimaryStopped && !r.Request.Open(p.now)
+	if !isUnrequestedChange || !p.lastIsComing(w, last) || failsToStart(last) || p.reached(r.Since.Add(state.UsualReboot)) {
+		return false
+	}
+	if last.Stopping() {
+		isRestart := last.Why == state.WhyRollout || last.Why == state.WhyRestart
+		return isRestart && replica.DiffersFrom(last)
+	}
+
+	// A start clears the last primary's report. It may have got the replica's files with its new revision, so its next report decides.
+	isUndecided := len(replica.FileDigests()) > 0 && len(last.FileDigests()) == 0
+	return isUndecided || replica.DiffersFrom(last)
 }
 
 // keepsRoleThroughRestart reports whether the last primary gets its role back, although it was stopped so that a replica could take
@@ -401,8 +439,11 @@ func (p *planner) yields(w *setPlan, m *state.Member) bool {
 	}
 
 	// During an election, the replicas get the failover wait to take over. A primary that merely went down with its host
-	// or its set starts again immediately.
-	return r.Cause != state.PrimaryEnded && !p.reached(r.Since.Add(w.set.Spec.Failover.Wait()))
+	// or its set starts again immediately, and so does one that keeps its role whichever replica wins.
+	mayTakeOver := func(other *state.Member) bool {
+		return p.view.IsReplica(w.set, other.Ordinal) && !p.restartsInRole(w, r, m, other)
+	}
+	return r.Cause != state.PrimaryEnded && slices.ContainsFunc(w.members, mayTakeOver) && !p.reached(r.Since.Add(w.set.Spec.Failover.Wait()))
 }
 
 // lastIsComing reports whether it makes sense to wait for the last primary: the member still belongs to the set, nothing keeps it from
@@ -435,7 +476,7 @@ func (p *planner) bestWinner(w *setPlan, r *state.Replication, winners []*state.
 	// Each preference applies only if it leaves a member to promote.
 	preferences := []func(*state.Member) bool{notRequested, (*state.Member).FailsProbe}
 	preferences = append(preferences, handicaps(w, r)...)
-	preferences = append(preferences, w.lacksLibraries) // it is no handicap in a failover, which must not wait for a better member
+	preferences = append(preferences, w.lacksLibraries, w.differsFromLast) // neither is a handicap in a failover, which must not wait for a better member
 	for _, avoid := range append(preferences, willStayDown, willRestart) {
 		if xslices.Count(fit, avoid) < len(fit) {
 			fit = slices.DeleteFunc(fit, avoid)

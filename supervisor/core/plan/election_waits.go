@@ -38,9 +38,9 @@ func (p *planner) waitForPrimary(w *setPlan, r *state.Replication, soon bool, wh
 	}
 }
 
-// waitForRestart adds the wait of a set that keeps the role for its last primary, because no member may be able to follow winner.
+// waitForRestart adds the wait of a set that keeps the role for its last primary, for the reason in the clause why.
 // Once that takes longer than a reboot, the set needs a user.
-func (p *planner) waitForRestart(w *setPlan, r *state.Replication, last, winner *state.Member) {
+func (p *planner) waitForRestart(w *setPlan, r *state.Replication, last *state.Member, why string) {
 	reason, limit := spec.ReasonElecting, " up to "+human.Duration(state.UsualReboot)
 	if p.promotionIsFutile(w, r) {
 		limit = ""
@@ -49,8 +49,8 @@ func (p *planner) waitForRestart(w *setPlan, r *state.Replication, last, winner 
 		reason = spec.ReasonNoPrimary
 	}
 	p.waitBecause(w.set, w.set.Meta.Name, reason,
-		"the set is waiting%s for the last primary %s, because no member may be able to follow %s. To promote it anyway, run: supctl failover %s",
-		limit, last.Name(), winner.Name(), w.named())
+		"the set is waiting%s for the last primary %s, because %s. To promote it anyway, run: supctl failover %s",
+		limit, last.Name(), why, w.named())
 }
 
 // describeLast continues a sentence about a last primary that is not returning.

@@ -426,8 +426,7 @@ func (p *planner) onlyLacksPrimary(w *setPlan, m *state.Member) bool {
 // The gate does not apply to the only member of a set, or if a user has stopped the primary and accepted that other members are
 // unhealthy. A primary that serves no clients only has to pass hasBetterSuccessor.
 func (d *disruption) hasSuccessor() *objection {
-	waived := d.kind == stopOneMember && len(d.member.Stopped.Accepted) > 0
-	if !d.setPlan.set.IsPrimary(d.member) || waived || len(d.setPlan.members) == 1 {
+	if !d.needsSuccessor() {
 		return nil
 	}
 	if d.exemption != notExempt {
@@ -444,6 +443,29 @@ func (d *disruption) hasSuccessor() *objection {
 		why += ". To restart it without a switchover, run: supctl delete member " + spec.WithNamespace(d.member.Name(), d.member.Namespace)
 	}
 	return object(why)
+}
+
+// needsSuccessor reports whether the member is a primary that a replica has to replace. A user who stops it while accepting other members
+// as unhealthy has waived that.
+func (d *disruption) needsSuccessor() bool {
+	waived := d.kind == stopOneMember && len(d.member.Stopped.Accepted) > 0
+	return d.setPlan.set.IsPrimary(d.member) && !waived && len(d.setPlan.members) > 1
+}
+
+// handoverLosesNothing keeps a primary running while its replacement would lose something that replication does not carry, such as an
+// edit of its access rules. A switchover is exempt, because its request is refused unless the user has confirmed that loss. A restart is
+// exempt too, because it may be the repair, and the primary can keep its role instead (see restartsInRole).
+func (d *disruption) handoverLosesNothing() *objection {
+	if !d.needsSuccessor() {
+		return nil
+	}
+	s := d.setPlan.set
+	loss := d.planner.view.LossOfHandover(s, d.planner.assess(s), nil)
+	if loss.What == "" {
+		return nil
+	}
+	switchover := spec.WithNamespace("supctl switchover "+s.Meta.Name+" --confirm "+s.Meta.Name, s.Meta.Namespace)
+	return object(loss.What + ". To avoid that, " + loss.SafeWay + ". To change the primary anyway, run: " + switchover)
 }
 
 // whyStatementIsAwaited returns why a planned change of primary should wait for a replica that is applying a long statement, or "".

@@ -175,6 +175,8 @@ func (w *world) visit(h *host, s *slot, p reconcile.Part) {
 		if runs {
 			seen.Reload.PendingRestart, seen.Program.Notices = s.db.pendingRestart, s.db.notices
 			seen.Program.Warning = s.db.warning
+		} else if s.seen.Epoch == seen.Epoch { // a stopped member keeps its last report
+			seen.Program = s.seen.Program
 		}
 		if !runs && s.disk != nil && s.disk.failsStart == spec.ReasonCrashLoop && seen.Phase != spec.MemberStopped {
 			seen.Crashing = true
