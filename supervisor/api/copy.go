@@ -19,6 +19,9 @@ type CopyCheck struct {
 	Omitted []string `json:"omitted,omitempty"`
 	// Temporary are the paths in an image's temporary directories that may hold the member's only data. An older node omits them.
 	Temporary []string `json:"temporary,omitempty"`
+	// SortingLibc is the version of glibc on which the indexes of the sources depend, if any. Libc is the destination's version, if it is known.
+	SortingLibc string `json:"sortingLibc,omitempty"`
+	Libc        string `json:"libc,omitempty"`
 	// Owners describes the sources of a move, by their names.
 	Owners map[string]Ownership `json:"owners,omitempty"`
 	// Disk is the destination's disk. An older node omits it.

@@ -59,7 +59,7 @@ func (s *Server) checkCopy(ctx context.Context, v *state.View, q api.CopyQuestio
 	check, err := s.checkCopyOn(ctx, v, q.To, q)
 	check.Coverage, check.LeftOut = source.Coverage, source.LeftOut
 	check.Length, check.Tracked = source.Length, source.Tracked
-	check.Temporary = source.Temporary
+	check.Temporary, check.SortingLibc = source.Temporary, source.SortingLibc
 	return check, err
 }
 

@@ -68,7 +68,7 @@ func (c *Copier) Check(ctx context.Context, q api.CopyQuestion) (api.CopyCheck, 
 			out, err = c.checkSources(ctx, v, m, q)
 		}
 	default:
-		out.Bytes = q.Bytes
+		out.Bytes, out.Libc = q.Bytes, c.hostLibc(ctx)
 		if q.ClassBytes == nil { // the source is an older node
 			q.ClassBytes = demand{"": q.Bytes}
 		}
@@ -120,6 +120,10 @@ func (c *Copier) checkSources(ctx context.Context, v *state.View, m *state.Membe
 		return out, err
 	}
 	out.Temporary = temporary
+	out.SortingLibc, err = c.sortingLibc(v, m)
+	if err != nil {
+		return out, err
+	}
 
 	var found []finding
 	var refusal error

@@ -92,6 +92,19 @@ func addOutside(report *state.ProgramReport, process, lines string) {
 	}
 }
 
+// sortingLibcFile has the version of the C library that a server's databases sort their text with. It is empty if none does.
+const sortingLibcFile = "supd-sorting-libc"
+
+// SortingLibc returns the version of the C library on which the indexes of the member's databases depend, or "" if its built-in
+// Programs know of no such dependency. It reads the disk, so it also works for a stopped member.
+func SortingLibc(rd render.Renderer) (version string, err error) {
+	versions, err := programFiles(rd.Dir(), sortingLibcFile)
+	for _, process := range slices.Sorted(maps.Keys(versions)) {
+		version = cmp.Or(version, failure.OneLine(strings.TrimSpace(versions[process])))
+	}
+	return version, err
+}
+
 // DataOutsideVolumes returns the paths at which the member's built-in Programs and images have data outside its volumes.
 // They are the paths that the member sees, or the host's for data that no check has seen and for what earlier starts have
 // left. It reads the disk, because the report of a stopped member does not change.
