@@ -69,6 +69,7 @@ Exit status: 0 accepted (with --wait, drained), 1 a move failed (with --wait), 3
 	var f moveFlags
 	move := cmd.Flags().Bool("move", false, "move members with volumes to other nodes, together with their data")
 	f.addLimits(cmd, true)
+	a.confirmFlag(cmd)
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "with --move, check and list the moves without changing anything")
 	allowPartial := cmd.Flags().Bool("allow-partial", false, "start the drain even if it cannot finish")
 	acceptAlwaysOn(cmd, "ignore-daemonsets", "delete-emptydir-data")

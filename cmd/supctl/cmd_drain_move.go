@@ -16,7 +16,7 @@ import (
 
 // drainLimits checks the flags of a drain that concern moves, and gives w the default timeout for moves.
 func (f *moveFlags) drainLimits(cmd *cobra.Command, move bool, w *waitFlags) (client.MoveLimits, error) {
-	if flag := firstChanged(cmd, "bwlimit", "max-downtime", "accept-outside", "dry-run"); flag != "" && !move {
+	if flag := firstChanged(cmd, "bwlimit", "max-downtime", "accept-outside", "confirm", "dry-run"); flag != "" && !move {
 		return client.MoveLimits{}, usagef("--%s requires --move", flag)
 	}
 	if f.dryRun && w.wait && cmd.Flags().Changed("wait") {
@@ -39,9 +39,9 @@ func (a *app) drainMove(ctx context.Context, c *client.Client, name string, limi
 			"To move only the members that can be moved, pass --allow-partial. Details: %s",
 			name, strings.Join(p.Obstacles, "\n"))
 	}
-	a.warningsOnce(res)
 
 	if !dryRun {
+		a.warnBeforeWrite(res)
 		if p, res, err = c.DrainMove(ctx, name, limits, a.writeOptions()); err != nil {
 			return err
 		}

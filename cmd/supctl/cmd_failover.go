@@ -29,11 +29,15 @@ The stop respects maxUnavailable and the mayStop probe. If it cannot begin withi
 the request expires. The member named by --to is promoted unless another replica has newer data.
 If commits need a replica, --wait also waits up to 30 seconds for one to connect.
 
+The switchover is refused if the replica has other access rules, settings or collations than the
+primary, or if it would drop logical replication slots. To proceed anyway, add --confirm SET.
+
 Exit status: 0 accepted (with --wait, switched over), 1 the request expired or another member was
 promoted (with --wait), 3 not found, 4 refused, 5 no leader, 6 timed out.`,
 		Example: "  supctl switchover db --to db-1 --wait",
 	}
 	cmd.Flags().StringVar(&req.To, "to", "", "replica to promote (default: any replica with the newest data)")
+	a.confirmFlag(cmd)
 	return a.primaryCommand(cmd, &req.To, func(ctx context.Context, c *client.Client, set string) (client.Written, error) {
 		return c.Switchover(ctx, a.namespace, set, req, a.writeOptions())
 	})

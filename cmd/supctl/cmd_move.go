@@ -168,6 +168,7 @@ afterwards (with --wait), 3 not found, 4 refused, 5 no leader, 6 timed out (the 
 	}
 	cmd.Flags().StringVar(&f.to, "to", "", "destination node (default: chosen by the set's placement)")
 	f.addLimits(cmd, true)
+	a.confirmFlag(cmd)
 	begin := func(ctx context.Context, c *client.Client, name string, limits client.MoveLimits) (*client.MovePlan, client.Written, error) {
 		return a.move(ctx, c, name, client.MoveRequest{To: f.to, MoveLimits: limits}, f.dryRun)
 	}
@@ -180,7 +181,7 @@ func (a *app) move(ctx context.Context, c *client.Client, name string, req clien
 	if err != nil || dryRun {
 		return p, res, err
 	}
-	a.warningsOnce(res)
+	a.warnBeforeWrite(res)
 	return c.MoveMember(ctx, a.namespace, name, req, a.writeOptions())
 }
 
@@ -385,4 +386,10 @@ func moveWord(m *spec.MoveStatus) string {
 		text += ". Cause: " + joinLines(m.Failure)
 	}
 	return text
+}
+
+// warnBeforeWrite prints the warnings of the dry run that precedes a write. It leaves the risks to that write, which refuses or lists them.
+func (a *app) warnBeforeWrite(res client.Written) {
+	res.Risks = nil
+	a.warningsOnce(res)
 }

@@ -76,7 +76,6 @@ func (a *app) volumeDescribeCommand() *cobra.Command {
 func (a *app) volumeReleaseCommand() *cobra.Command {
 	var now bool
 	var snapshot string
-	var confirm []string
 	cmd := &cobra.Command{
 		Use:   "release NAME... | --snapshot NAME SET",
 		Short: "Move unused volumes or a snapshot to the trash, to be deleted later",
@@ -91,6 +90,9 @@ the volume or snapshot at the prompt, or pass --confirm NAME.
 Several volumes are released in the order given, and the command stops at the first refusal. To
 confirm --now for all of them, pass their names to --confirm, separated by commas.
 
+An abandoned volume that has been written to may have its member's newest data. Releasing it
+also needs --confirm NAME.
+
 Exit status: 0 accepted, 3 not found, 4 refused, 5 no leader.`,
 		Example: `  supctl volume release data-web-2
   supctl volume release data-web-2 data-web-3
@@ -100,15 +102,12 @@ Exit status: 0 accepted, 3 not found, 4 refused, 5 no leader.`,
 		Annotations: map[string]string{outputs: objectForms, writes: "yes", versioned: "yes"},
 	}
 	cmd.Flags().BoolVar(&now, "now", false, "delete the data immediately instead of moving it to the trash")
-	cmd.Flags().StringSliceVar(&confirm, "confirm", nil, "confirm --now with the name of each volume or of the snapshot, and skip the prompt")
+	cmd.Flags().StringSliceVar(&a.confirmed, "confirm", nil, "confirm --now or a risk with the name of each volume or of the snapshot, and skip the prompt")
 	cmd.Flags().StringVar(&snapshot, "snapshot", "", "release the set's snapshot of this name")
 	cmd.RunE = a.do(func(cmd *cobra.Command, args []string) error {
-		if cmd.Flags().Changed("confirm") && !now {
-			return usagef("--confirm requires --now")
-		}
 		if snapshot != "" {
 			return a.onSnapshot(args, func(c *client.Client, set string) error {
-				return a.releaseSnapshot(cmd.Context(), c, set, snapshot, now, strings.Join(confirm, ","))
+				return a.releaseSnapshot(cmd.Context(), c, set, snapshot, now, strings.Join(a.confirmed, ","))
 			})
 		}
 		var names []string
@@ -118,7 +117,7 @@ Exit status: 0 accepted, 3 not found, 4 refused, 5 no leader.`,
 		if a.ifVersion != 0 && len(names) > 1 {
 			return usagef("--if-version requires a single volume, but %d are specified", len(names))
 		}
-		err := a.withClient(func(c *client.Client) error { return a.releaseAll(cmd.Context(), c, names, now, confirm) })
+		err := a.withClient(func(c *client.Client) error { return a.releaseAll(cmd.Context(), c, names, now, a.confirmed) })
 		if err != nil && spec.CodeOf(err) == spec.CodeNotFound {
 			return fmt.Errorf("%w. To list the volumes of each member, run: %s", err, spec.WithNamespace("supctl get volumes", a.namespace))
 		}
@@ -181,6 +180,7 @@ func (a *app) release(ctx context.Context, c *client.Client, name string, now bo
 		return err
 	}
 
+	a.warningsOnce(res)
 	a.noteOtherCopy(v)
 	if s := v.Status.Snapshot; s != nil && s.Volumes > 1 {
 		a.notef("warning: snapshot %s cannot be restored without this volume. To release the rest of it, run: %s",

@@ -96,7 +96,7 @@ func TestExitStatus(t *testing.T) {
 		{"volume release data-web-0", exitRefused, "data-web-0"},
 		{"volume release data-web-2 --now", exitRefused, "--confirm"},
 		{"volume release data-web-2 --now --confirm data-web-1", exitRefused, "data-web-1"},
-		{"volume release data-web-2 --confirm data-web-2", exitUsage, "--now"},
+		{"volume release data-web-2 --confirm data-web-1", exitRefused, "data-web-1"},
 		{"volume undo-release data-web-2", exitRefused, "data-web-2"},
 		{"delete svc web", exitRefused, "web"},
 		{"apply", exitUsage, "-f"},

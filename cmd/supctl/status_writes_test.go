@@ -140,7 +140,8 @@ func TestASwitchoverNamesTheSlotsThatAreAtRisk(t *testing.T) {
 	o.report("web-0", func(s *state.DatabaseStatus) { s.Findings.Notice = "slots-no-failover" })
 	o.report("web-1", func(s *state.DatabaseStatus) { s.Findings.Notice = state.NoticeSlotsPending })
 
-	output := o.run("switchover web")
+	o.wantText(o.refused("switchover web"), "add --confirm web")
+	output := o.run("switchover web --confirm web")
 	o.wantText(output, "ALTER SUBSCRIPTION name SET (failover = true)")
 	o.wantText(output, "replica web-1 has no usable copy")
 }

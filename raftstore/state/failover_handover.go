@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+
+	"supd/supervisor/spec"
 )
 
 // Replication carries the data, but not everything that clients depend on. This file decides what a planned change of primary would
@@ -61,6 +63,12 @@ func (m *Member) DiffersFrom(primary *Member) bool {
 type HandoverLoss struct {
 	// What is a clause that says what would happen, and SafeWay an instruction that avoids it.
 	What, SafeWay string
+}
+
+// Advice returns the harm, the safe way, and the command that changes the primary of s anyway.
+func (l HandoverLoss) Advice(s *Set) string {
+	switchover := spec.WithNamespace("supctl switchover "+s.Meta.Name+" --confirm "+s.Meta.Name, s.Meta.Namespace)
+	return l.What + ". To avoid that, " + l.SafeWay + ". To change the primary anyway, run: " + switchover
 }
 
 // LossOfHandover judges a planned change of the primary in a. to is the ordinal that a user has named, or nil.

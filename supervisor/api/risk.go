@@ -35,6 +35,9 @@ const (
 	RiskPassphraseDiffers    RiskReason = "PassphraseDiffers"
 	RiskPassphraseMisspelled RiskReason = "PassphraseMisspelled"
 	RiskSecretOverridden     RiskReason = "SecretOverridden"
+	RiskHandoverLoss         RiskReason = "HandoverLoss"
+	RiskLibcDiffers          RiskReason = "LibcDiffers"
+	RiskOldVolumeWritten     RiskReason = "OldVolumeWritten"
 )
 
 // Advice returns the harm, the safe way and the confirmation, in that order. For a confirmed risk, it returns only the harm.

@@ -94,6 +94,24 @@ func checkWarnings(member string, check api.CopyCheck) (warnings []string) {
 	return warnings
 }
 
+// moveRisks returns the risks that the check of a move has found. name is the object whose name confirms them.
+//
+// PostgreSQL's indexes store text in the order that the C library defines. Under another version, a search can miss rows and a unique
+// index can admit duplicates, and the server itself only logs a warning.
+func moveRisks(name string, p api.MovePlan, check api.CopyCheck) []api.Risk {
+	areKnown := check.SortingLibc != "" && check.Libc != ""
+	if !areKnown || check.SortingLibc == check.Libc {
+		return nil
+	}
+	return []api.Risk{{
+		Reason: api.RiskLibcDiffers,
+		Name:   name,
+		Harm: fmt.Sprintf("the indexes of %s were built with glibc %s, and node %s has %s, so queries could miss rows and "+
+			"unique indexes could admit duplicates until you rebuild the indexes", p.Member, check.SortingLibc, p.Move.To, check.Libc),
+		SafeWay: "Move the member to a node with glibc " + check.SortingLibc + ", or restore a dump into a new set",
+	}}
+}
+
 // diskLoads adds up the space that the copies of one operation need on each disk.
 type diskLoads map[string]int64
 

@@ -25,7 +25,7 @@ type riskCase struct {
 	prepare func(l riskLab) (risky riskRequest, safeWay func())
 }
 
-var riskCases = []riskCase{
+var riskCases = append([]riskCase{
 	{"a volume gets a new name", api.RiskVolumeDropped, "without the data in data-web-0, data-web-1", func(l riskLab) (riskRequest, func()) {
 		l.must(l.applySet(plainSet()))
 		return l.applySet(plainSet(), withVolumes("store")), func() { l.must(l.applySet(plainSet(), withVolumes("data", "store"))) }
@@ -175,7 +175,7 @@ var riskCases = []riskCase{
 			l.must(l.updateSecret("login", "password=second"))
 		}
 	}},
-}
+}, copyRiskCases...)
 
 func volumelessPostgres() *spec.StatefulSet {
 	set := postgresSet()

@@ -45,9 +45,30 @@ func (s *Server) requestPrimary(w http.ResponseWriter, r *http.Request, to strin
 	}
 
 	v := s.opts.Store.View()
+	cmd := &state.RequestPrimary{Namespace: ns, Set: name, PrimaryRequest: asked, Silent: s.silentMembers(v, ns, name)}
+	if asked.Switchover {
+		if err := s.confirmSwitchover(w, r, v, cmd); err != nil {
+			return err
+		}
+	} else { // a failover replaces a failed primary, so it never waits for a confirmation
+		warn(w, explain.DriftWarnings(v, ns, name)...)
+	}
 	warn(w, explain.SuccessorWarnings(v, ns, name)...)
-	warn(w, explain.DriftWarnings(v, ns, name)...)
-	return s.proposeAndAnswer(w, r, &state.RequestPrimary{Namespace: ns, Set: name, PrimaryRequest: asked, Silent: s.silentMembers(v, ns, name)})
+	return s.proposeAndAnswer(w, r, cmd)
+}
+
+// confirmSwitchover refuses a switchover that would lose what only the primary has, unless the request confirms that. The planner
+// takes every switchover in the log as confirmed.
+func (s *Server) confirmSwitchover(w http.ResponseWriter, r *http.Request, v *state.View, cmd *state.RequestPrimary) error {
+	loss := explain.HandoverLoss(v, v.Set(cmd.Namespace, cmd.Set), cmd.To, s.opts.Now())
+	if loss.What == "" {
+		return nil
+	}
+	if _, _, err := s.tryCommand(r, v, cmd); err != nil { // a confirmation would not help
+		return err
+	}
+	risk := api.Risk{Reason: api.RiskHandoverLoss, Name: cmd.Set, Harm: loss.What, SafeWay: "To avoid that, " + loss.SafeWay}
+	return confirmRisks(w, r, "switch over statefulset "+cmd.Set, []api.Risk{risk})
 }
 
 // generatePasswords creates the default replication password of each stored set that uses it, unless that secret exists.

@@ -111,6 +111,9 @@ func (s *Server) beginMove(w http.ResponseWriter, r *http.Request, in api.MoveRe
 	if check.Problem != "" {
 		return cannotMove(m, &move, check.Problem)
 	}
+	if err := confirmRisks(w, r, "move member "+m.Name(), moveRisks(m.Name(), out, check)); err != nil {
+		return err
+	}
 	warnings = append(warnings, checkWarnings(m.Name(), check)...)
 	warnings = append(warnings, explain.StopWarnings(rd.View, rd.View.Set(m.Namespace, m.Set))...)
 
@@ -265,7 +268,12 @@ func (s *Server) drainMove(w http.ResponseWriter, r *http.Request) error {
 	draining.View, _ = rd.View.Apply(rd.View.Index+1, e) // the preview has shown that it is accepted
 	moves := explain.DrainMoves(rd, cmd.Name, outcome, limits)
 	moves = append(moves, explain.RetainedDrainMoves(draining, cmd.Name, moves)...)
-	out, warnings := s.checkDrainMoves(r.Context(), rd, moves, limits)
+	out, warnings, risks := s.checkDrainMoves(r.Context(), rd, moves, limits)
+	if isNew := !rd.View.Node(cmd.Name).DrainMoves(); isNew { // a refusal would not stop a drain that is in progress
+		if err := confirmRisks(w, r, "drain node "+cmd.Name, risks); err != nil {
+			return err
+		}
+	}
 	out.Obstacles = append(out.Obstacles, outcome.Obstacles...)
 	v, res, err := s.propose(r, cmd)
 	if err != nil {
@@ -304,7 +312,7 @@ func newDowntime(m *state.Member, limit spec.Duration) *state.SetMoveDowntime {
 // checkDrainMoves asks the nodes about all moves of a drain concurrently. A move that fails its check becomes an obstacle.
 func (s *Server) checkDrainMoves(ctx context.Context, rd explain.Reading,
 	moves []api.MovePlan, limits state.MoveLimits,
-) (out api.DrainPlan, warnings []string) {
+) (out api.DrainPlan, warnings []string, risks []api.Risk) {
 	checks := make([]api.CopyCheck, len(moves))
 	var wg sync.WaitGroup
 	for i := range moves {
@@ -336,8 +344,9 @@ func (s *Server) checkDrainMoves(ctx context.Context, rd explain.Reading,
 		}
 		out.Moves = append(out.Moves, p)
 		warnings = append(warnings, checkWarnings(p.Member, checks[i])...)
+		risks = append(risks, moveRisks(p.Move.From, p, checks[i])...)
 	}
-	return out, warnings
+	return out, warnings, risks
 }
 
 // askMember fills in the parts of a single member that only nodes have.

@@ -44,7 +44,13 @@ func (s *Server) proposeRelease(w http.ResponseWriter, r *http.Request, cmd *sta
 		if in.Now {
 			return refused(vol.Reason, "cannot delete volume %s immediately: %s. To move it to the trash first, omit --now", name, vol.Message)
 		}
-		warn(w, vol.Message)
+		risk := api.Risk{
+			Reason: api.RiskOldVolumeWritten, Name: name, Harm: vol.Message,
+			SafeWay: "To continue with this volume's data, run: " + spec.WithNamespace("supctl volume adopt "+name, ns),
+		}
+		if err := confirmRisks(w, r, "release volume "+name, []api.Risk{risk}); err != nil {
+			return err
+		}
 	}
 
 	cmd.Namespace = ns

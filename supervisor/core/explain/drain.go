@@ -62,8 +62,13 @@ func (rd Reading) DrainWarnings(node string) (warnings []string) {
 		for _, warning := range StopWarnings(rd.View, set) {
 			warnings = xslices.AppendNew(warnings, warning)
 		}
-		if rd.View.PrimaryOf(set) == m {
-			warnings = append(warnings, SuccessorWarnings(rd.View, m.Namespace, m.Set)...)
+		if rd.View.PrimaryOf(set) != m {
+			continue
+		}
+
+		warnings = append(warnings, SuccessorWarnings(rd.View, m.Namespace, m.Set)...)
+		if loss := HandoverLoss(rd.View, set, nil, rd.Now); loss.What != "" {
+			warnings = append(warnings, "the drain will wait for "+Qualified(m.Namespace, m.Name())+", because "+loss.Advice(set))
 		}
 	}
 	return append(warnings, rd.rebootWarnings(node)...)

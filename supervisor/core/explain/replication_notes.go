@@ -209,6 +209,14 @@ func SuccessorWarnings(v *state.View, ns, name string) []string {
 	return warnings
 }
 
+// HandoverLoss returns what a planned change of the primary of s, which may be nil, would lose. to is the ordinal that a user has named, or nil.
+func HandoverLoss(v *state.View, s *state.Set, to *int, now time.Time) state.HandoverLoss {
+	if v.PrimaryOf(s) == nil {
+		return state.HandoverLoss{}
+	}
+	return v.LossOfHandover(s, v.Assess(s, state.Circumstances{Now: now}), to)
+}
+
 // sharesNodeWithPrimary reports whether a replica runs on the primary's node.
 func sharesNodeWithPrimary(r *spec.ReplicationStatus) bool {
 	return slices.ContainsFunc(r.Replicas, func(x spec.ReplicaStatus) bool { return x.Node == r.Node })

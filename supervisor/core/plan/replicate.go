@@ -464,8 +464,7 @@ func (d *disruption) handoverLosesNothing() *objection {
 	if loss.What == "" {
 		return nil
 	}
-	switchover := spec.WithNamespace("supctl switchover "+s.Meta.Name+" --confirm "+s.Meta.Name, s.Meta.Namespace)
-	return object(loss.What + ". To avoid that, " + loss.SafeWay + ". To change the primary anyway, run: " + switchover)
+	return object(loss.Advice(s))
 }
 
 // whyStatementIsAwaited returns why a planned change of primary should wait for a replica that is applying a long statement, or "".

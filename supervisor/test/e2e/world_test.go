@@ -54,7 +54,8 @@ func (w *world) start(ctx context.Context, args ...string) (string, error) {
 	}
 	defer log.Close()
 	w.dev = exec.Command(filepath.Join(w.bin, "supd"), append([]string{"dev", "--address-plan", "loopback", "--dir", w.dir}, args...)...)
-	w.dev.Env = append(os.Environ(), "PATH="+w.bin+":"+os.Getenv("PATH"))
+	standIns := filepath.Join(filepath.Dir(w.dir), "node-bin") // a script can replace the programs that its nodes run
+	w.dev.Env = append(os.Environ(), "PATH="+standIns+":"+w.bin+":"+os.Getenv("PATH"))
 	w.dev.Stderr = log
 	w.dev.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if w.uid != 0 {

@@ -91,7 +91,7 @@ var adminActions = []adminAction{
 	{name: fillApplications, do: (*adminTask).fillApplications, harmless: true, only: []string{"postgres-ha", "mariadb-ha"}},
 	{name: holdTableLock, do: (*adminTask).holdTableLock, harmless: true, only: []string{"postgres-ha", "mariadb-ha"}},
 
-	{name: "switch over", do: supctlAction("switchover SET --wait")},
+	{name: "switch over", do: supctlAction("switchover SET --confirm SET --wait")}, // a fault can interrupt an edit of the members' files
 	{name: "fail over", do: supctlAction("failover SET --wait")},
 	{name: "force a failover", react: (*adminTask).forceFailover, obstructs: true, forks: true},
 	{name: "restart", do: supctlAction("restart SET --wait")},

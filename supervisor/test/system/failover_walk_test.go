@@ -408,7 +408,7 @@ func (w *failoverWalk) gatherPrimaries(host int) {
 		s.report(notHealed, err)
 
 		if target, found := xslices.Find(replicas, func(m spec.Member) bool { return hostNumber(m.Spec.Node) == host }); found {
-			if err := s.supctl(ctx, "switchover SET --wait --to "+target.Metadata.Name); !exitedWith(err, 1) { // another replica may win
+			if err := s.supctl(ctx, "switchover SET --confirm SET --wait --to "+target.Metadata.Name); !exitedWith(err, 1) { // another replica may win
 				s.report(actionFailed, err)
 			}
 			s.settle(ctx)

@@ -21,25 +21,36 @@ locations() {
   done
 }
 
-# mismatched_databases prints the databases whose collation has changed since they recorded its version.
-mismatched_databases() {
-  local dir query="SELECT string_agg(quote_ident(datname), ', ' ORDER BY datname) FROM pg_catalog.pg_database
-    WHERE datallowconn AND datcollversion <> pg_catalog.pg_database_collation_actual_version(oid)"
+# ask_server QUERY prints the result of a query.
+ask_server() {
+  local dir
   dir=$(tools) || return
   from_file POSTGRES_USER POSTGRES_PASSWORD
-  use_server "$working" 3 && sql -c "$query"
+  use_server "$working" 3 && sql -c "$1"
+}
+
+# mismatched_databases prints the databases whose collation has changed since they recorded its version.
+mismatched_databases() {
+  ask_server "SELECT string_agg(quote_ident(datname), ', ' ORDER BY datname) FROM pg_catalog.pg_database
+    WHERE datallowconn AND datcollversion <> pg_catalog.pg_database_collation_actual_version(oid)"
+}
+
+# sorting_libc prints the version of the C library, if a database's indexes were built with it. The locale C has no version.
+sorting_libc() {
+  ask_server "SELECT max(datcollversion) FROM pg_catalog.pg_database
+    WHERE datallowconn AND datlocprovider = 'c' AND datcollversion = pg_catalog.pg_database_collation_actual_version(oid)"
 }
 
 # inspect_server compares the collation versions after each start, so it covers restores, moves, upgrades and new images or
 # libraries alike. It repeats that while they differ, or while the query fails. Versions before 15 do not record them.
 inspect_server() {
-  local lock names checked_pid='' due=0 report=$run/supd-collations
+  local lock names libc checked_pid='' due=0 report=$run/supd-collations
   mapfile -t lock 2>/dev/null <"$working/postmaster.pid" || return 0 # the server has exited
   [[ ${lock[7]} = ready* && -n ${lock[4]} ]] && (($(<"$working/PG_VERSION") >= 15)) || return 0
   [ ! -s "$run/collations-due" ] || read -r checked_pid due <"$run/collations-due"
   if [[ $checked_pid = "$pid" ]] && [[ $due = never || $EPOCHSECONDS -lt $due ]]; then return 0; fi
 
-  if ! names=$(mismatched_databases); then
+  if ! names=$(mismatched_databases) || ! libc=$(sorting_libc) || ! save "$run/supd-sorting-libc" <<<"$libc"; then
     say "cannot compare the collation versions"
     due=$((EPOCHSECONDS + 600))
   elif [ -n "$names" ]; then
