@@ -310,7 +310,8 @@ var reasons = []Reason{
 	{
 		spec.ReasonVolumeOutdated,
 		lasting,
-		"supd uses a copy of a directory only if it is exact, because an older copy lacks the latest writes, and a copy of several passes keeps files that the member had deleted",
+		"supd uses a copy of a directory only if it is exact, because an older copy lacks the latest writes, " +
+			"and a copy of several passes keeps files that the member had deleted",
 		"the member starts when the directory that it last used is back, or after you accept the copy with the command in the message",
 		"supctl explain volume/{volume}",
 	},
