@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"supd/supervisor/client"
+	"supd/supervisor/node/unitproxy"
 	"supd/supervisor/spec"
 	"supd/supervisor/test/buildtest"
 	"supd/supervisor/test/waittest"
@@ -130,35 +131,89 @@ func (k *kept) imported() {
 		c.awaitOutput(filepath.Join(k.disks, class)+"/", "get volume "+volume+" -o", "jsonpath={.status.path}")
 	}
 
-	if !strings.Contains(k.Name(), "c2812f7b") { // 0.7.0 did not mark stops
-		k.startStoppedMember(c)
+	switch {
+	case strings.Contains(k.Name(), "c2812f7b"): // 0.7.0 did not mark stops
+	case strings.Contains(k.Name(), "333c511d"): // 0.8.0 had neither run marks nor a proxy
+		k.startStoppedMember(c, k.outdateClaim)
+	default:
+		k.startStoppedMember(c, k.outdateRunMarks)
+		k.startLedgerProxy(c)
 	}
 	finishKeptScaleDown(c)
 	k.undoImport(c)
 }
 
 // startStoppedMember expects the release's mark of a stop to refuse an older copy, and to admit the unpacked one.
-func (k *kept) startStoppedMember(c console) {
-	claims, err := filepath.Glob(filepath.Join(k.dir, "volumes", "default", "data-stopped-0.*", "claim"))
-	if err != nil || len(claims) != 1 {
-		k.Fatalf("got the claims %q (error %v), want one", claims, err)
+func (k *kept) startStoppedMember(c console, outdate func(volume string) (repair func())) {
+	repair := outdate(k.only(filepath.Join(k.dir, "volumes", "default", "data-stopped-0.*")))
+	c.run("start stopped --wait=false")
+	c.awaitOutput(spec.ReasonVolumeOutdated, "get member stopped-0 -o json")
+
+	repair()
+	c.awaitOutput("started\nlast write\nstarted", "exec stopped-0 -- sh -c", `cat "$SUP_VOLUME_DATA/rows"`)
+}
+
+// only returns the one path that matches a pattern.
+func (k *kept) only(pattern string) string {
+	k.Helper()
+	paths, err := filepath.Glob(pattern)
+	if err != nil || len(paths) != 1 {
+		k.Fatalf("got %q for %s (error %v), want one path", paths, pattern, err)
 	}
-	ended, err := os.ReadFile(claims[0])
+	return paths[0]
+}
+
+// outdateClaim makes a volume of 0.8.0, which recorded a stop in the claim file, look like a copy from before that stop.
+func (k *kept) outdateClaim(volume string) (repair func()) {
+	claim := filepath.Join(volume, "claim")
+	ended, err := os.ReadFile(claim)
 	if err != nil {
 		k.Fatal(err)
 	}
 	writeClaim := func(text string) {
-		if err := errors.Join(os.WriteFile(claims[0]+".new", []byte(text), 0o644), os.Rename(claims[0]+".new", claims[0])); err != nil {
+		if err := errors.Join(os.WriteFile(claim+".new", []byte(text), 0o644), os.Rename(claim+".new", claim)); err != nil {
 			k.Fatal(err)
 		}
 	}
 
 	writeClaim(strings.Replace(string(ended), `"ended": true`, `"ended": false`, 1))
-	c.run("start stopped --wait=false")
-	c.awaitOutput(spec.ReasonVolumeOutdated, "get member stopped-0 -o json")
+	return func() { writeClaim(string(ended)) }
+}
 
-	writeClaim(string(ended))
-	c.awaitOutput("started\nlast write\nstarted", "exec stopped-0 -- sh -c", `cat "$SUP_VOLUME_DATA/rows"`)
+// outdateRunMarks makes a volume look like a copy that began before its member stopped. The node removes the last mark of such a
+// copy, so the repair writes both marks, as a second rsync would.
+func (k *kept) outdateRunMarks(volume string) (repair func()) {
+	stopped := k.only(filepath.Join(volume, "a-mark", "*.stopped"))
+	running := strings.TrimSuffix(stopped, ".stopped") + ".running"
+	if err := os.Rename(stopped, running); err != nil {
+		k.Fatal(err)
+	}
+
+	return func() {
+		last := filepath.Join(volume, "z-mark", filepath.Base(stopped))
+		if err := errors.Join(os.Rename(running, stopped), os.WriteFile(last, nil, 0o644)); err != nil {
+			k.Fatal(err)
+		}
+	}
+}
+
+// startLedgerProxy runs the main process of the imported unit, as systemd would at boot. The member does not start without it.
+func (k *kept) startLedgerProxy(c console) {
+	proxy := k.command(filepath.Join(c.bin, "supd"), unitproxy.Command, "run", "--unit", "ledger.service", "--member", "default/ledger-0",
+		"--type", "simple", "--socket", filepath.Join(k.dir, "supd.sock"), "--data-dir", k.dir, "--keeper-dir", filepath.Join(k.dir, "keeper"))
+	proxy.Env = append(os.Environ(), "PATH="+k.systemctl+":"+os.Getenv("PATH"))
+	var output strings.Builder
+	proxy.Stdout, proxy.Stderr = &output, &output
+	if err := proxy.Start(); err != nil {
+		k.Fatal(err)
+	}
+
+	// The proxy ends with its server's signal, so its status says nothing about the test.
+	k.Cleanup(func() {
+		if err := errors.Join(proxy.Process.Kill(), proxy.Wait()); k.Failed() {
+			k.Logf("the proxy has ended with %v:\n%s", err, &output)
+		}
+	})
 }
 
 // finishKeptScaleDown expects the member to stay until its hook has succeeded.

@@ -43,6 +43,7 @@ var keptByRoot = map[string]func(t *testing.T, bin, name string, before func(*cl
 	keptReloads:    makeKeptReloads,
 	keptUnfinished: makeKeptUnfinished,
 	keptImported:   makeKeptImported,
+	keptDefaults:   makeKeptDefaults,
 }
 
 // keptUID owns the other kept directories, so that they do not need root.

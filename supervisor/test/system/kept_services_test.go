@@ -61,15 +61,8 @@ func makeKeptServices(t *testing.T, bin, name string, before func(*client.Client
 	dev := startDevOf(t, inOwnNetworkOf(t, bin), 0, keptHome, "--nodes", "1", "--address-plan", spec.PlanPool)
 	c := console{t, keptBuild(t), dev.ready}
 
-	for _, image := range []string{"boxed", "spare"} {
-		root := filepath.Join(t.TempDir(), "root")
-		script := exec.CommandContext(t.Context(), "sh", "-ec", keptImage, "sh", image)
-		script.Env = append(os.Environ(), "ROOT="+root, "ARCHIVE="+root+".tar")
-		if out, err := script.CombinedOutput(); err != nil {
-			t.Fatalf("cannot build the image %s: %v: %s", image, err, out)
-		}
-		c.run("images load", root+".tar")
-	}
+	c.loadImage(keptImage, "boxed")
+	c.loadImage(keptImage, "spare")
 	c.run("secret create repository --from-literal endpoint=https://s3.invalid --from-literal access-key=unused --from-literal secret-key=unused")
 	c.run("apply --wait -f", filepath.Join(keptIn, "services.yaml"))
 	c.run("wait --for=condition=BackedUp sts/secure")
@@ -80,6 +73,18 @@ func makeKeptServices(t *testing.T, bin, name string, before func(*client.Client
 	}
 	before(dial(t, dev.ready))
 	packKept(t, dev, name)
+}
+
+// loadImage loads the image that a script builds in $ROOT and writes to $ARCHIVE. The script gets the name as its argument.
+func (c console) loadImage(script, name string) {
+	c.Helper()
+	root := filepath.Join(c.TempDir(), "root")
+	build := exec.CommandContext(c.Context(), "sh", "-ec", script, "sh", name)
+	build.Env = append(os.Environ(), "ROOT="+root, "ARCHIVE="+root+".tar")
+	if out, err := build.CombinedOutput(); err != nil {
+		c.Fatalf("cannot build the image %s: %v: %s", name, err, out)
+	}
+	c.run("images load", root+".tar")
 }
 
 // skipWithoutServices skips a test that cannot run the members of makeKeptServices.
@@ -93,11 +98,11 @@ func skipWithoutServices(t *testing.T) {
 	}
 }
 
-// isolate gives the node its own network namespace, so that the service leaves the host's rules and routes unchanged.
+// isolate gives the node its own network and mount namespaces, so that it leaves the host's rules, routes and mounts unchanged.
 func (k *kept) isolate() {
 	k.Helper()
 	holder := exec.CommandContext(k.Context(), "sleep", "infinity") // the node's processes keep the namespace during the cleanup
-	holder.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
+	holder.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET, Unshareflags: syscall.CLONE_NEWNS}
 	if err := holder.Start(); err != nil {
 		k.Fatal(err)
 	}

@@ -95,6 +95,9 @@ func openKept(t *testing.T, selected func(archive string) bool) {
 					t.Skipf("NOT TESTED: the imported service needs root and namespaces: %v", err)
 				}
 				startKept(t, a).imported()
+			case strings.Contains(a, keptDefaults):
+				skipWithoutDefaults(t)
+				startKept(t, a).defaults()
 			case strings.Contains(a, keptFeatures):
 				startKept(t, a).features()
 			default:
@@ -116,7 +119,7 @@ type kept struct {
 	dir string
 	api *client.Client
 	log string
-	// network is a process in the node's own network namespace, or 0 if the node uses the test's.
+	// network is a process in the node's own network and mount namespaces, or 0 if the node uses the test's.
 	network int
 	started time.Time
 	// disks and systemctl are the directories of the storage classes and of a stand-in for systemctl, or "". See attachImported.
@@ -158,6 +161,9 @@ func startKept(t *testing.T, archive string) *kept {
 	if strings.Contains(archive, keptImported) {
 		k.attachImported()
 	}
+	if strings.Contains(archive, keptDefaults) {
+		k.attachDefaults()
+	}
 	if strings.Contains(archive, keptReloads) { // only a single server opens a copy of its store without supd recover --moved
 		id, err := identity.ReadStopped(dir)
 		if err == nil {
@@ -196,12 +202,12 @@ func startKept(t *testing.T, archive string) *kept {
 	return k
 }
 
-// command returns a command that runs in the node's network namespace.
+// command returns a command that runs in the node's namespaces.
 func (k *kept) command(name string, args ...string) *exec.Cmd {
 	if k.network == 0 {
 		return exec.Command(name, args...)
 	}
-	return exec.Command("nsenter", append([]string{"--net", "--target", strconv.Itoa(k.network), name}, args...)...)
+	return exec.Command("nsenter", append([]string{"--net", "--mount", "--target", strconv.Itoa(k.network), name}, args...)...)
 }
 
 // start starts a program, and stops it when the test ends.

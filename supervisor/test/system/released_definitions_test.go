@@ -16,7 +16,7 @@ import (
 // upgradeCase is a set that a release creates, and that must still work after an upgrade and a restart.
 type upgradeCase struct {
 	set      string
-	file     string   // in testdata/upgraded, with NAME for the set's name
+	file     string   // in testdata/upgraded, with NAME for the set's name and DIRECTORY for an empty directory on the host
 	releases []string // the releases that could run the set
 	// before runs with the release's programs, and after with the current ones.
 	before, after func(c console, set string)
@@ -32,17 +32,22 @@ var upgradeCases = []upgradeCase{
 	{"saved", "saved-path.yaml", releases(), savePaths, checkSavedPaths},
 	{"moved", "saved-path.yaml", build.CommitsSince("0.3.0"), savePathsAroundMove, checkSavedPaths},
 	{"restored", "saved-path.yaml", build.CommitsSince("0.3.0"), savePathsAroundRestore, checkSavedPaths},
+	{"open", "open-redis.yaml", build.CommitsSince("0.9.0"), writeUnsavedKey, checkUnsavedKey},
+	{"no-volume", "no-volume.yaml", build.CommitsSince("0.9.0"), queryPostgres, queryPostgres},
+	{"mysql", "mysql-image.yaml", build.CommitsSince("0.9.0"), createTable, checkTable},
+	{"encrypted", "encrypted-archive.yaml", build.CommitsSince("0.9.0"), archiveKey, checkArchive},
+	{"own-backup", "own-backup.yaml", build.CommitsSince("0.9.0"), awaitBackup, checkOwnBackup},
 }
 
-// TestLongReleasedDefinitions runs definitions other than the examples on each release, upgrades the cluster, and restarts every
-// member. An upgrade restarts nothing, so users would find such a break only weeks later.
+// TestLongReleasedDefinitions runs definitions other than the examples on each release, upgrades the cluster, applies each
+// definition again, and restarts every member. An upgrade restarts nothing, so users would find such a break only weeks later.
 func TestLongReleasedDefinitions(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
 	if os.Geteuid() != 0 {
 		t.Skip("the definitions need root for their mounts")
 	}
-	for _, program := range []string{"mariadbd", "redis-server", "rsync"} {
+	for _, program := range []string{"mariadbd", "redis-server", "pg_createcluster", "rsync"} {
 		if _, err := exec.LookPath(program); err != nil {
 			t.Skip(err)
 		}
@@ -62,8 +67,10 @@ func upgradeDefinitions(t *testing.T, from earlier) {
 	cases := slices.DeleteFunc(slices.Clone(upgradeCases), func(c upgradeCase) bool { return !slices.Contains(c.releases, from.commit) })
 
 	old := console{t, from.bin, cluster.dev.ready}
+	files := map[string]string{}
 	for _, each := range cases {
-		old.run("apply -f", each.writeDefinition(t))
+		files[each.set] = each.writeDefinition(t)
+		old.run("apply -f", files[each.set])
 	}
 	revisions := map[string]string{}
 	for _, each := range cases {
@@ -72,17 +79,24 @@ func upgradeDefinitions(t *testing.T, from earlier) {
 		revisions[each.set] = old.field("member "+each.set+"-0", ".spec.revision")
 	}
 
+	for _, each := range cases {
+		old.run("wait --for=ready sts/" + each.set)
+	}
+	cluster.before = cluster.members()
+
 	cluster.install(current)
 	for node := range cluster.apis {
 		if err := cluster.switchPrograms(node); err != nil {
 			t.Fatalf("upgrade of %s: %v", nodeName(node+1), err)
 		}
 	}
+	cluster.same()
 
 	for _, each := range cases {
 		t.Run(each.set, func(t *testing.T) {
 			c := console{t, current, cluster.dev.ready}
 			c.awaitHealthy(each.set)
+			c.applyUnchanged(files[each.set])
 			c.restartAll(spec.DefaultNS, each.set)
 			each.after(c, each.set)
 
@@ -101,10 +115,25 @@ func (u upgradeCase) writeDefinition(t *testing.T) string {
 	}
 
 	file := filepath.Join(t.TempDir(), u.file)
-	if err := os.WriteFile(file, []byte(strings.ReplaceAll(string(text), ": NAME", ": "+u.set)), 0o644); err != nil {
+	placeholders := strings.NewReplacer(": NAME", ": "+u.set, "DIRECTORY", openDir(t))
+	if err := os.WriteFile(file, []byte(placeholders.Replace(string(text))), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	return file
+}
+
+// applyUnchanged applies a file whose sets the cluster already runs. That must need no confirmation, and restart no member.
+func (c console) applyUnchanged(file string) {
+	c.Helper()
+	members := func() string {
+		return c.field("members", ".items[*].spec.revision") + "\n" + c.field("members", ".items[*].status.processes[0].pid")
+	}
+
+	before := members()
+	c.run("apply --wait -f", file)
+	if after := members(); after != before {
+		c.Errorf("after an unchanged apply of %s, the members have the revisions and processes\n%s\nwant\n%s", file, after, before)
+	}
 }
 
 // scriptWrote checks the output of the member's script, and overwrites it so that the next start must write it again.
@@ -145,6 +174,48 @@ func checkFailover(c console, set string) {
 
 	c.insist("switchover --wait", set)
 	c.expectInMember(c.primaryOf(set), "redis-cli GET key", "kept")
+}
+
+// writeUnsavedKey writes a key that only the snapshot of a stop puts on the disk.
+func writeUnsavedKey(c console, set string) {
+	c.inMember(set+"-0", "redis-cli -e SET key kept")
+}
+
+func checkUnsavedKey(c console, set string) {
+	c.expectInMember(set+"-0", "redis-cli GET key; redis-cli SET key changed", "kept\nOK")
+}
+
+func queryPostgres(c console, set string) {
+	c.expectInMember(set+"-0", `psql -Atc 'SELECT 42'`, "42")
+}
+
+func awaitBackup(c console, set string) {
+	c.run("wait --for=condition=BackedUp sts/" + set)
+}
+
+// checkOwnBackup expects the schedule to continue by itself, and so to copy the line of the second start.
+func checkOwnBackup(c console, set string) {
+	mirror := c.field("sts "+set, ".spec.processes[0].backups[0].command[2]")
+	c.awaitOutput("started\nstarted", "exec "+set+"-0 -- cat", mirror)
+}
+
+func archiveKey(c console, set string) {
+	c.inMember(set+"-0", "redis-cli -e SET key archived")
+	awaitBackup(c, set)
+	c.run("backup --wait", set, "archive-base")
+	c.run("backup --wait", set, "archive-check")
+	c.inMember(set+"-0", "redis-cli -e SET key later")
+}
+
+// checkArchive restores the release's backup, and then one that the restarted member has added.
+func checkArchive(c console, set string) {
+	c.run("restore --wait --as earlier", set)
+	c.expectInMember("earlier-0", "redis-cli GET key", "archived")
+
+	c.run("backup --wait", set, "archive-base")
+	c.run("backup --wait", set, "archive-check")
+	c.run("restore --wait --as later", set)
+	c.expectInMember("later-0", "redis-cli GET key", "later")
 }
 
 // savePaths stores the volume's path as the environment has it, and as getcwd returns it.
