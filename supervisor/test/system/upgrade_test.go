@@ -24,8 +24,8 @@ import (
 const longestSilence = time.Minute
 
 // TestLongRollingUpgrade upgrades three nodes from each release, one at a time. Members must keep their processes, and writes must
-// continue. The test then restarts every member and downgrades the nodes. If the log has entries that the release does not know, the
-// release must report that, and nothing may be lost.
+// continue. An unchanged apply must restart nothing. The test then restarts every member and downgrades the nodes. If the log has
+// entries that the release does not know, the release must report that, and nothing may be lost.
 func TestLongRollingUpgrade(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
@@ -58,12 +58,7 @@ func (u *rolling) start() {
 func upgradeFrom(t *testing.T, from earlier) {
 	newer := currentBuild(t)
 	u := startRolling(t, from)
-	for _, s := range []*spec.StatefulSet{set(3), keptSet("plain", false)} {
-		s.Spec.OnNodeLoss = spec.Keep // a busy machine may take longer than a lease to start a daemon
-		if _, _, err := u.apis[0].PutStatefulSet(t.Context(), s, client.WriteOptions{}); err != nil {
-			t.Fatal(err)
-		}
-	}
+	u.applySets()
 	team := u.newTeam()
 	waittest.Until(t, "the team applies", func() error { return u.applyAsTeam(team) })
 	memberPids(t, u.apis[0], 6)
@@ -82,6 +77,11 @@ func upgradeFrom(t *testing.T, from earlier) {
 	t.Logf("upgraded from %.7s in %s", from.commit, time.Since(began).Round(time.Millisecond))
 
 	c := console{t, newer, u.dev.ready}
+	u.applySets()
+	c.run("rollout status web")
+	c.run("rollout status plain")
+	u.same()
+
 	c.restartAll(spec.DefaultNS, "web")
 	c.restartAll(spec.DefaultNS, "plain")
 	c.restartAll("shop", "theirs")
@@ -113,6 +113,17 @@ func upgradeFrom(t *testing.T, from earlier) {
 	u.statesEqual()
 	if longest > longestSilence {
 		t.Errorf("no write was acknowledged for %s", longest)
+	}
+}
+
+// applySets applies the same two sets at every call.
+func (u *rolling) applySets() {
+	u.Helper()
+	for _, s := range []*spec.StatefulSet{set(3), keptSet("plain", false)} {
+		s.Spec.OnNodeLoss = spec.Keep // a busy machine may take longer than a lease to start a daemon
+		if _, _, err := u.apis[0].PutStatefulSet(u.Context(), s, client.WriteOptions{}); err != nil {
+			u.Fatal(err)
+		}
 	}
 }
 
