@@ -63,6 +63,8 @@ type follower struct {
 // the wait, not the change.
 func (a *app) follow(ctx context.Context, c *client.Client, f follower) error {
 	report := f.report(c)
+	defer report.showKills(ctx)
+
 	lookups := time.NewTicker(causeInterval)
 	defer lookups.Stop()
 
@@ -77,6 +79,7 @@ func (a *app) follow(ctx context.Context, c *client.Client, f follower) error {
 		v, err := read(ctx, report, lookups.C)
 		connected = connected || v.text() != ""
 		if v.done {
+			report.isDone = true
 			f.progress.finish(f.subject, cmp.Or(v.text(), f.what))
 			return nil
 		}
@@ -112,7 +115,7 @@ func (f *follower) report(c *client.Client) *waitReport {
 	if f.kind.resource == client.Nodes {
 		object.Namespace = ""
 	}
-	return &waitReport{client: c, progress: f.progress, object: object, printed: map[string]bool{}}
+	return &waitReport{client: c, progress: f.progress, object: object, since: f.minIndex, printed: map[string]bool{}}
 }
 
 func (f *follower) stopped(ctx context.Context, outcome string) error {
@@ -173,6 +176,7 @@ func (f *follower) once(ctx context.Context, report *waitReport, lookups <-chan 
 		case client.WatchBookmark: // after the first bookmark, only the time has changed
 			complete = true
 			old = ev.Unconfirmed
+			report.since = cmp.Or(report.since, ev.Index)
 		}
 
 		if !complete {

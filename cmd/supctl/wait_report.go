@@ -18,7 +18,10 @@ type waitReport struct {
 	client   *client.Client
 	progress *progress
 	object   client.Ref
+	// since is the index of the awaited change, or else the first index that the wait has seen.
+	since uint64
 
+	isDone   bool        // the condition was met
 	last     verdict     // the latest pending verdict
 	causes   []waitCause // from the latest successful lookup, the worst first
 	failedAt time.Time   // when a failure was last seen

@@ -269,7 +269,7 @@ type Exit struct {
 	Unknown   bool      `json:"unknown,omitempty"`
 	OOMKilled bool      `json:"oomKilled,omitempty"`
 	Why       string    `json:"why,omitempty"`
-	Late      bool      `json:"late,omitempty"` // killed because it did not stop in time
+	Late      bool      `json:"late,omitempty"` // it or a descendant was killed because it did not stop in time
 	At        time.Time `json:"at,omitzero"`
 }
 

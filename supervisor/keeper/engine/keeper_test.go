@@ -67,6 +67,35 @@ func TestIgnoredStopEndsInAKill(t *testing.T) {
 	})
 }
 
+func TestChildThatOutlivesTheStopTimeoutIsReported(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		trap    string
+		timeout time.Duration
+		want    bool
+	}{
+		"child ignores the signal": {`""`, 500 * time.Millisecond, true},
+		"child exits":              {"exit", time.Hour, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			both(t, func(t *testing.T, r *fixture) {
+				s := r.shell("a", `sh -c 'trap `+c.trap+` TERM; echo up; while :; do sleep 0.05; done' & wait`)
+				s.StopTimeout = c.timeout
+				r.mustStart(s)
+				r.logHas("up")
+
+				if err := r.Stop(t.Context(), "a", "main"); err != nil {
+					t.Fatal(err)
+				}
+				if got := r.seeState("a", keeper.Stopped).LastExit; got.Late != c.want {
+					t.Errorf("got the exit %+v, want Late to be %t", got, c.want)
+				}
+			})
+		})
+	}
+}
+
 // A shorter stop timeout applies immediately to a stop in progress. A longer one changes nothing.
 func TestUpdateShortensARunningStop(t *testing.T) {
 	t.Parallel()

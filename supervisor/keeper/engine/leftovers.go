@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -167,6 +168,12 @@ func (p *process) clear(l leftBehind) error {
 			return cgroup.Kill(filepath.Join(p.cgroup(), "aux"))
 		}
 		return nil
+	}
+
+	// A shell that has started a server exits at the stop signal. The kill of that server must be reported like the shell's own.
+	hadTimeout := p.status.State == keeper.Stopping && p.want == wantStop && slices.Contains(p.signalled, p.last.PID)
+	if hadTimeout && len(l.procs) > 0 && !p.status.Fenced && p.start.StopTimeout > 0 {
+		p.status.LastExit.Late = true
 	}
 	return p.kill(l)
 }
