@@ -160,8 +160,8 @@ func checkDataGuard(t *testing.T, selected func(script string) bool) {
 func TestScriptsReadTheImagesImplicitFiles(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ script, commands, want string }{
-		{"redis", `echo 'protected-mode yes' >b.conf; echo 'include b.conf' >a.conf; server a.conf`, "a.conf --stop-writes-on-bgsave-error no\n"},
-		{"redis", `echo 'port 1' >a.conf; server a.conf`, "a.conf --stop-writes-on-bgsave-error no --protected-mode no\n"},
+		{"redis", `echo 'protected-mode yes' >b.conf; echo 'include b.conf' >a.conf; server a.conf`, "a.conf\n"},
+		{"redis", `echo 'port 1' >a.conf; server a.conf`, "a.conf --protected-mode no\n"},
 		{"nats", `mounted() { false; }; entrypoint --http_port 8222`, "--http_port 8222\n"},
 		{"zookeeper", `zookeeper() { echo "$2 $5"; }; ZOO_CONF_DIR=$PWD; touch z.cfg
 			printf '%s\n' ZK_SERVER_HEAP=64 'export JVMFLAGS="-Da=b"' false >java.env; serve z.cfg`, "-Xmx64m -Da=b\n"},

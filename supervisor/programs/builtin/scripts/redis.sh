@@ -159,13 +159,6 @@ guard_replay() {
   warn "the server exits at its start if its append-only file has a transaction that the rules of 'user default' forbid. Give that user's clients a named user${PROGRAM_PASSWORD:+, remove PROGRAM_PASSWORD}, and then write: user default off ~* +@all"
 }
 
-# keep_writable keeps a failed snapshot from stopping all writes, unless the user may have asked for that. supctl status reports the failure.
-keep_writable() {
-  [[ -z ${conf[unread]} && ${conf[all]} != *stop-writes-on-bgsave-error* ]] || return 0
-  more+=(--stop-writes-on-bgsave-error no)
-  directives <<<'stop-writes-on-bgsave-error no'
-}
-
 # password_hash prints the password as an ACL rule.
 password_hash() { printf %s "$PROGRAM_PASSWORD" | sha256sum | sed 's/^/#/; s/ .*//'; }
 
@@ -242,7 +235,6 @@ server() {
     add_image_modules /usr/local/lib/redis/modules
     choose_files
     guard_replay
-    keep_writable
     configure_archive
     before_load
     add_settings
