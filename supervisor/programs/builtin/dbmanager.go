@@ -6,7 +6,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// The scripts of the databases call a program of the same build as they are. The node adds it at each start, so it is no
+// The scripts of the servers that keep data call a program of the same build as they are. The node adds it at each start, so it is no
 // part of a revision.
 const (
 	// DBManager is the name of that program.
@@ -25,5 +25,5 @@ func UsesDBManager(e spec.Exec) bool {
 	}
 
 	b := For(e.Image)
-	return b == nil || b.isDatabase()
+	return b == nil || b.isDatabase() || b.checksSeries
 }

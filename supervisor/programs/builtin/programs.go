@@ -44,7 +44,9 @@ type BuiltIn struct {
 	server   Server
 	// database is nil for software without failover.
 	database *database
-	password initialPassword
+	// checksSeries is true if its scripts refuse the files of a later release series, because the server itself would open them.
+	checksSeries bool
+	password     initialPassword
 	// rows compare it with the image. Variables that match family are meant for this software, and have no effect unless a
 	// row lists them.
 	rows   []Row

@@ -40,7 +40,7 @@ func mariadb(image string, rows []Row) *BuiltIn {
 	return &BuiltIn{
 		Images: []string{image}, Packages: "mariadb-server", User: "mysql", Data: "/var/lib/mysql",
 		FailoverPackages: "mariadb-backup", ArchivePackages: "mariadb-backup zstd",
-		script: "mariadb.sh", database: mariadbDatabase,
+		script: "mariadb.sh", database: mariadbDatabase, checksSeries: true,
 		password: initialPassword{mariadbPasswords, "ALTER USER"},
 		server:   Server{Name: "mariadbd", OnPath: true},
 		commands: map[string]string{
@@ -108,7 +108,7 @@ func etcd() *BuiltIn {
 func rabbitmq() *BuiltIn {
 	return &BuiltIn{
 		Images: []string{"rabbitmq"}, Packages: "rabbitmq-server", User: "rabbitmq", Data: "/var/lib/rabbitmq/mnesia",
-		script: "rabbitmq.sh", password: initialPassword{rabbitmqPasswords, "rabbitmqctl change_password"},
+		script: "rabbitmq.sh", checksSeries: true, password: initialPassword{rabbitmqPasswords, "rabbitmqctl change_password"},
 		server: Server{Name: "rabbitmq-server", Path: "/usr/lib/rabbitmq/bin/rabbitmq-server"},
 		commands: map[string]string{
 			"rabbitmq-server": "server", "rabbitmqctl": "tool rabbitmqctl", "rabbitmq-diagnostics": "tool rabbitmq-diagnostics",
@@ -130,7 +130,7 @@ func rabbitmq() *BuiltIn {
 func zookeeper() *BuiltIn {
 	return &BuiltIn{
 		Images: []string{"zookeeper"}, Packages: "zookeeper", User: "zookeeper", Data: "/data",
-		script:   "zookeeper.sh",
+		script: "zookeeper.sh", checksSeries: true,
 		server:   Server{Name: "zookeeper", Path: "/usr/share/java/zookeeper.jar"},
 		commands: map[string]string{"zkServer.sh": "control", "zkCli.sh": "client"},
 		family:   "(ZOO|ZOOKEEPER)_.*", rows: zookeeperRows, ids: []string{"1000"},
@@ -149,7 +149,7 @@ func zookeeper() *BuiltIn {
 func tutorialZooKeeper() *BuiltIn {
 	return &BuiltIn{
 		Images: []string{"kubernetes-zookeeper"}, Packages: "zookeeper", User: "zookeeper", Data: "/var/lib/zookeeper",
-		script: "zookeeper.sh",
+		script: "zookeeper.sh", checksSeries: true,
 		server: Server{Name: "zookeeper", Path: "/usr/share/java/zookeeper.jar"},
 		commands: map[string]string{
 			"start-zookeeper": "ensemble", "zookeeper-ready": "ready", "zookeeper-metrics": "ask mntr", "zkServer.sh": "control", "zkCli.sh": "client",
@@ -198,7 +198,7 @@ func memcached() *BuiltIn {
 func nats() *BuiltIn {
 	return &BuiltIn{
 		Images: []string{"nats"}, Packages: "nats-server", User: "nats",
-		script:   "nats.sh",
+		script: "nats.sh", checksSeries: true,
 		server:   Server{Name: "nats-server", OnPath: true},
 		commands: map[string]string{"nats-server": "server"},
 		family:   "NATS_.*", rows: natsRows,

@@ -19,6 +19,7 @@ import (
 	"supd/supervisor/programs/dbmanager/pgarchive"
 	"supd/supervisor/programs/dbmanager/postgres"
 	"supd/supervisor/programs/dbmanager/redis"
+	"supd/supervisor/programs/dbmanager/series"
 	"supd/supervisor/programs/dbmanager/settings"
 	"supd/supervisor/programs/dbmanager/space"
 	"supd/supervisor/sys/build"
@@ -52,6 +53,7 @@ func commands() map[string]archive.Command {
 		"rclone test":      fullarchive.Test,
 		"redis files":      redis.ChooseFiles,
 		"redis snapshot":   redis.Snapshot,
+		"series check":     series.Check,
 		"space copy":       space.Copy,
 		"space rewind":     space.Rewind,
 	}

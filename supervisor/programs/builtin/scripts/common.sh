@@ -7,6 +7,7 @@ run=/opt/supd-program/run
 supd_db=/opt/supd-program/lib/supd-db
 mountinfo=/proc/self/mountinfo
 init_dir=/docker-entrypoint-initdb.d
+series_record=.supd-series # in a data directory
 
 say() { echo "$PROGRAM_IMAGE: $*" >&2; }
 complain() { say "$@"; } # archive.sh replaces it
@@ -311,6 +312,19 @@ refuse() {
   exit 78
 }
 
+# series_obstacle SOFTWARE VERSION DIR [FILE...] prints why a server must not open a data directory, or records the server's release
+# series there. The files are those in which the software itself notes a version.
+series_obstacle() { [ ! -x "$supd_db" ] || "$supd_db" series check "$@"; }
+
+# check_series PATTERN SOFTWARE VERSION DIR [FILE...] exits if a later series has written the data, whose entries in DIR match the
+# pattern. A user who deletes the data may overlook the hidden record.
+check_series() {
+  local obstacle
+  holds "$4" "$1" || rm -f "$4/$series_record"
+  obstacle=$(series_obstacle "${@:2}")
+  [ -z "$obstacle" ] || refuse "$obstacle"
+}
+
 # refuse_until_rescued WHAT PATH exits with the commands that move the data of a previous start into the volume.
 refuse_until_rescued() {
   local steps="$supctl stop $SUP_MEMBER --wait && $supctl exec $SUP_MEMBER -c $process -- program-data rescue && $supctl start $SUP_MEMBER"
@@ -434,6 +448,7 @@ seed() {
   local new=$1/.supd-new made=$1/.supd-made other
   if [ ! -e "$made" ]; then
     [ ! -e "$1/$2" ] || return 0
+    rm -f "$1/$series_record" # it belongs to a database that was deleted
     for other in "$1" "${@:4}"; do
       writable "$other"
       rm -rf "$other/.supd-new"

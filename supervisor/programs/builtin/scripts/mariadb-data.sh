@@ -10,6 +10,16 @@ locations() {
   remote_tables "$working" | sed 's/^[^\t]*/table/'
 }
 
+# inspect_server records the series of a server that an earlier release has started. The server's own files may name another
+# series, and the installed package may have changed since that start.
+inspect_server() {
+  local version
+  [[ ! -e $working/$series_record && -O $working ]] || return 0
+  if ! { version=$(server_version "/proc/$pid/exe") && (save "$working/$series_record" <<<"$version"); }; then
+    say "cannot record the series of the server"
+  fi
+}
+
 # rescue puts each file where it would be without DATA DIRECTORY or INDEX DIRECTORY.
 rescue() {
   local tables link path

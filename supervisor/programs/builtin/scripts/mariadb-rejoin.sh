@@ -578,8 +578,8 @@ read_layout() {
 }
 
 rejoin() {
-  local id own_version patience=86400
-  own_version=$("$(system mariadbd)" --version | sed -En 's/.* Ver ([0-9]+\.[0-9]+).*/\1/p')
+  local id own_version obstacle patience=86400
+  own_version=$(server_version "$(system mariadbd)" | cut -d . -f 1,2)
   id=$(query_primary 'SELECT id FROM mysql.supd_database')
   read_layout
 
@@ -591,6 +591,8 @@ rejoin() {
   [ ! -e "$data/$inexact_mark" ] || rebuild "it was copied while a statement that cannot be rolled back was waiting for a replica"
   [ ! -e "$data/$failed_log_mark" ] || rebuild "it has failed to write or sync its binary log, which may therefore not match its data"
   seed "$data" mysql clone
+  obstacle=$(series_obstacle MariaDB "$own_version" "$data" "$data"/*_upgrade_info)
+  [ -z "$obstacle" ] || rebuild "a later series than MariaDB $own_version has written its files"
 
   # After a crash, these options roll back the transactions that were still waiting for a replica. They can also roll back
   # the last acknowledged one, so they are safe only here, where the primary has it.

@@ -136,6 +136,20 @@ check_data() {
   check_tables "$data"
 }
 
+# server_version PROGRAM prints the version of a server, without the program's path, which may contain other numbers.
+server_version() { "$1" --no-defaults --version | sed 's/.* Ver //'; }
+
+# check_files exits if a later series has written the data directory. MariaDB would start, and hide rows and privileges.
+check_files() {
+  local data version
+  [ -n "$settings" ] || read_settings
+  data=$(setting datadir) data=${data%/}
+  [ -e "$data/mysql" ] || return 0
+
+  version=$(server_version "${mariadbd[0]}")
+  check_series mysql MariaDB "$version" "$data" "$data"/*_upgrade_info
+}
+
 # add_settings appends the set's settings to mariadbd. The function setting then includes them.
 add_settings() {
   local chosen
@@ -159,6 +173,7 @@ server() {
 
   before_server "$@"
   options "$@" "${overrides[@]}"
+  check_files
   guard check_data
   add_settings
   configure_archive

@@ -37,7 +37,7 @@ read_config() {
 
 # check_data ARG... checks JetStream's directory, if JetStream is enabled and may use files.
 check_data() {
-  local file store
+  local file store version
   file=$(option '--?(c|config)' "$@") store=$(option '--?(sd|store_dir)' "$@")
   [ -z "$file" ] || read_config "$file"
   [ -z "${conf[unread]}" ] || return 0
@@ -47,7 +47,11 @@ check_data() {
   fi
   ! has 0 "${conf[.jetstream.max_file_store]}" "${conf[.jetstream.max_file]}" || return 0
   for file in .jetstream.store_dir .jetstream.storedir .jetstream.store .store_dir .storedir; do store=${store:-${conf[$file]}}; done
-  durable "JetStream data" "${store:-${TMPDIR:-/tmp}/nats}/jetstream" "store_dir or -sd"
+  store=${store:-${TMPDIR:-/tmp}/nats}
+  durable "JetStream data" "$store/jetstream" "store_dir or -sd"
+
+  version=$("$program" --version)
+  check_series jetstream NATS "$version" "$store"
 }
 
 server() {

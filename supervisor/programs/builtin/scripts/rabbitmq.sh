@@ -118,11 +118,22 @@ check_data() {
   )
 }
 
+# check_node checks the data, and the series that has written it. The record must be outside the node's own directory, because
+# RabbitMQ treats a node as new only if that directory is empty.
+check_node() {
+  local installed
+  check_data
+  [ -z "$RABBITMQ_MNESIA_DIR" ] || return 0
+
+  installed=$(realpath -m "$tools/rabbitmq-server")
+  check_series '*@*' RabbitMQ "${installed##*/rabbitmq_server-}" "${RABBITMQ_MNESIA_BASE:-/var/lib/rabbitmq/mnesia}"
+}
+
 server() {
   [ -x $tools/rabbitmq-server ] || missing rabbitmq-server
   from_file RABBITMQ_DEFAULT_USER RABBITMQ_DEFAULT_PASS
   configure
-  guard check_data
+  guard check_node
   if shared; then
     export RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS="-erl_epmd_port $port $RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS" # peers ask no epmd
     # The broker wants this port free on all addresses, and then listens on the one that its files name.

@@ -23,12 +23,13 @@ property() { sed -nE "s/\s+\$//; s/^\s*$1(\s*[=:]\s*|\s+)//p" "$2" | tail -1; }
 
 # check_data FILE checks the directories of the snapshots and of the transaction log.
 check_data() {
-  local data log
+  local data log versioned=("$jars"/zookeeper-[0-9]*.jar)
   data=$(property dataDir "$1")
   log=$(property dataLogDir "$1")
   [ -n "$data" ] || return 0 # ZooKeeper refuses to start
   durable data "$data/version-2" "dataDir or ZOO_DATA_DIR"
   durable "transaction log" "${log:-$data}/version-2" "dataLogDir or ZOO_DATA_LOG_DIR"
+  check_series version-2 ZooKeeper "${versioned[*]##*/}" "$data"
 }
 
 # own_addresses FILE prints the keys whose values must name the member's address on a shared network.
