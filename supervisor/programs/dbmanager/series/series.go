@@ -99,9 +99,9 @@ func describeRefusal(call *archive.Call, software, dir string, server series, fo
 	}
 
 	text := fmt.Sprintf("%s %s has written the files in %s, and %s has the earlier series %s, which can damage them. %s. "+
-		"To downgrade, export the data with %[2]s and load it into a new set.", software, writer, dir, place, server, remedy)
+		"To downgrade, export the data with %[2]s and load it into a new set", software, writer, dir, place, server, remedy)
 	if !found.lastServer.isKnown() {
-		text += fmt.Sprintf(" If %s has served these files before, write %[1]s into the file %s among them.", server, recordFile)
+		text += fmt.Sprintf(". If %s has served these files before, write %[1]s into the file %s among them", server, recordFile)
 	}
 	return text
 }
