@@ -16,6 +16,7 @@ import (
 
 	"supd/supervisor/client"
 	"supd/supervisor/keeper"
+	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/retry"
 	"supd/supervisor/sys/xslices"
@@ -167,6 +168,9 @@ func stopTime(ctx context.Context, api *client.Client, members []string) (time.D
 		var one time.Duration
 		for _, p := range s.Spec.Processes {
 			timeout := cmp.Or(p.Stop.Timeout, new(spec.DefaultStopTimeout))
+			if p.Stop.Timeout == nil && builtin.SavesAtStop(p.Exec) {
+				timeout = new(spec.Duration(builtin.SaveTimeout))
+			}
 			one = max(one, timeout.D()+keeper.LeastGrace)
 		}
 		count := xslices.Count(members, func(m string) bool {

@@ -97,7 +97,10 @@ func (j job) requestStop(ctx context.Context, left time.Duration) error {
 	if proc, ok := j.part.Process(j.step.Process); ok {
 		s := reconcile.SettingsOf(j.part, proc, j.renderer.LogMax)
 		left = j.capByMemberStop(left)
-		if j.hooks.RunsPreStop() || left+time.Second <= s.StopTimeout { // a smaller difference is not worth a write
+		_, saves := j.part.SaveTimeouts[process]
+		lacksTimeToSave := saves && j.record.StopTimeout < left // an earlier release has started the process
+
+		if j.hooks.RunsPreStop() || lacksTimeToSave || left+time.Second <= s.StopTimeout { // a smaller difference is not worth a write
 			s.StopTimeout = left
 			if err := j.keeper.Update(ctx, member, process, s); err != nil {
 				return err

@@ -286,10 +286,11 @@ type GRPCCall struct {
 type Stop struct {
 	// The signal that stops the process, by name or number. Default: SIGTERM.
 	Signal string `json:"signal,omitempty"`
-	// How long the process has to exit before it is killed, including the time for its preStop hook. Default: 30s. The
-	// longest timeout in a member is the total for all of its processes. If one process is slow to exit, the next one is
-	// signaled while the slow one is still running, so that the main process gets at least half of the total, or its own
-	// timeout if that is shorter.
+	// How long the process has to exit before it is killed, including the time for its preStop hook. Default: 30s. A
+	// container that runs Redis or Valkey gets 1h instead, unless its set has failover and several members. The longest
+	// timeout in a member is the total for all of its processes. If one process is slow to exit, the next one is signaled
+	// while the slow one is still running, so that the main process gets at least half of the total, or its own timeout if
+	// that is shorter.
 	Timeout *Duration `json:"timeout,omitempty"`
 }
 

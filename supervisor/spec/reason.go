@@ -109,6 +109,7 @@ const (
 	ReasonSecretInvalid     = "SecretInvalid"
 	ReasonSecretMissing     = "SecretMissing"
 	ReasonShutdown          = "Shutdown"
+	ReasonSlowShutdown      = "SlowShutdown"
 	ReasonStarting          = "Starting"
 	ReasonStartupFailed     = "StartupFailed"
 	ReasonStartupPending    = "StartupPending"

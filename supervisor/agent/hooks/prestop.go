@@ -26,9 +26,12 @@ func (hr *Runner) BeforeRestart(ctx context.Context) (results reconcile.HookResu
 }
 
 // stopTimeout returns the stop timeout of the step's process. A probe that triggers a restart can override it.
-func (hr *Runner) stopTimeout(proc spec.Process) time.Duration {
+func (hr *Runner) stopTimeout(proc spec.Process, final bool) time.Duration {
 	if hr.Step.Stop > 0 {
 		return hr.Step.Stop
+	}
+	if !final {
+		return reconcile.TemplateStopTimeout(proc)
 	}
 	return reconcile.SettingsOf(hr.Part, proc, hr.Renderer.LogMax).StopTimeout
 }
@@ -37,7 +40,7 @@ func (hr *Runner) stopTimeout(proc spec.Process) time.Duration {
 // process.
 func (hr *Runner) preStop(ctx context.Context, by time.Time, final bool) (status spec.HookStatus, left time.Duration, err error) {
 	proc, _ := hr.Part.Process(hr.Step.Process)
-	timeout := hr.stopTimeout(proc)
+	timeout := hr.stopTimeout(proc, final)
 	if !hr.RunsPreStop() {
 		return status, timeout, nil
 	}

@@ -88,7 +88,7 @@ func Observe(p Part, s Observed) (obs state.Observation, next time.Time, ok bool
 		return observeKilled(m, s, at)
 	}
 	if m.Desired != state.DesiredRun || s.GivenUp >= m.Epoch {
-		return stuck(m, s)
+		return stuck(p, s)
 	}
 
 	s.Records = xslices.Filter(s.Records, func(r keeper.Status) bool { return r.Epoch == m.Epoch })
@@ -490,7 +490,7 @@ func ObserveStopped(p Part, s Observed) state.Observation {
 		if was, late := s.Late[ps.Name]; late && was.Epoch == p.Member.Epoch {
 			ps.LastExit = exitOf(was.LastExit)
 			obs.Reason = spec.ReasonStopTimeout
-			obs.Message = fmt.Sprintf("process %s did not stop within %s and was killed. It may need crash recovery when it next starts",
+			obs.Message = fmt.Sprintf("process %s did not stop within %s and was killed. It may have lost unsaved data, or need crash recovery when it next starts",
 				ps.Name, stopTime(p, ps.Name))
 		}
 		obs.Processes = append(obs.Processes, ps)

@@ -43,6 +43,8 @@ type Part struct {
 	ShellIsUnknown bool
 	// Trial is the length of the trial with which new probes of the member begin, or 0.
 	Trial time.Duration
+	// SaveTimeouts replace the template's default stop timeout for the processes that save their data when they stop, by name.
+	SaveTimeouts map[string]time.Duration
 }
 
 // PartOf cuts a member's part out of the View. The loop keeps it, so it must not refer to the rest of the View.
@@ -77,6 +79,7 @@ func PartOfMember(v *state.View, c *state.Cluster, m *state.Member, set *state.S
 		p.Duty = dutyOf(v, p)
 		p.ShellIsUnknown = v.ShellIsUnknown(set)
 		p.Trial = trialOf(v, set, m)
+		p.SaveTimeouts = saveTimeouts(v, p)
 	}
 
 	if p.Ruled() {

@@ -12,12 +12,12 @@ import (
 // rendering.
 func SettingsOf(part Part, p spec.Process, logMax int64) keeper.Settings {
 	s := keeper.Settings{
-		StopSignal: p.Stop.Signal, StopTimeout: spec.DefaultStopTimeout.D(), NeverOn: p.Restart.NeverOn,
+		StopSignal: p.Stop.Signal, StopTimeout: TemplateStopTimeout(p), NeverOn: p.Restart.NeverOn,
 		BackoffFirst: spec.DefaultBackoffFirst.D(), BackoffMax: spec.DefaultBackoffMax.D(), Fence: part.Fenced(),
 		LogMax: logMax,
 	}
-	if p.Stop.Timeout != nil {
-		s.StopTimeout = p.Stop.Timeout.D()
+	if timeout, saves := part.SaveTimeouts[p.Name]; saves {
+		s.StopTimeout = timeout
 	}
 	if part.Template != nil && len(part.Template.Processes) > 1 {
 		s.Place = 1 + slices.IndexFunc(part.Template.Processes, func(o spec.Process) bool { return o.Name == p.Name })

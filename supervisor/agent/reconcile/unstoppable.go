@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"fmt"
 	"time"
 
 	"supd/raftstore/state"
@@ -25,7 +26,8 @@ func (s Observed) unstoppable() bool {
 const exitAfterKill = 15 * time.Second
 
 // stuck is Observe for a member that is stopping. It reports only a stop that does not finish.
-func stuck(m *state.Member, s Observed) (obs state.Observation, next time.Time, ok bool) {
+func stuck(p Part, s Observed) (obs state.Observation, next time.Time, ok bool) {
+	m := p.Member
 	if m.Seen.Epoch != m.Epoch || m.Seen.Phase == spec.MemberStopped {
 		return obs, next, false
 	}
@@ -45,6 +47,23 @@ func stuck(m *state.Member, s Observed) (obs state.Observation, next time.Time, 
 		default:
 			obs.Reason = spec.ReasonStillRunning
 			obs.Message = describeUnfinishedKill(r, m.Node)
+			return obs, next, true
+		}
+	}
+
+	// A server whose final save has failed keeps running, like one that hangs. A user must learn of that long before its kill.
+	for _, r := range s.Records {
+		timeout, saves := p.SaveTimeouts[r.Process]
+		signalled := r.KillAt.Add(-r.StopTimeout)
+
+		switch due := signalled.Add(spec.DefaultStopTimeout.D()); {
+		case !saves || r.State != keeper.Stopping || !due.Before(r.KillAt):
+		case s.Now.Before(due):
+			next = spec.Earlier(next, due)
+		default:
+			obs.Reason = spec.ReasonSlowShutdown
+			obs.Message = fmt.Sprintf("process %s has not exited within %s. It is still saving its data, has failed to save it, or hangs. "+
+				"supd kills it after %s, which loses the writes since its last snapshot", r.Process, spec.DefaultStopTimeout, timeout)
 			return obs, next, true
 		}
 	}

@@ -67,8 +67,9 @@ func (rd Renderer) InitRun(r *Rendering, s InitStep) keeper.Run {
 		timeout = s.Spec.Timeout.D()
 	}
 	return keeper.Run{
-		Member: main.Member, Process: main.Process, Epoch: main.Epoch, Lock: main.Lock, Fence: main.Fence, Grace: main.StopTimeout,
-		Exec: s.Exec, Timeout: timeout, Limits: LimitsOf(rd.Part.InitLimits(s.Spec)), Log: keeper.LogPath(rd.LogDir(), spec.InitProcess(s.Spec.Name)),
+		Member: main.Member, Process: main.Process, Epoch: main.Epoch, Lock: main.Lock, Fence: main.Fence,
+		Grace: reconcile.TemplateStopTimeout(rd.Part.Template.Processes[0]),
+		Exec:  s.Exec, Timeout: timeout, Limits: LimitsOf(rd.Part.InitLimits(s.Spec)), Log: keeper.LogPath(rd.LogDir(), spec.InitProcess(s.Spec.Name)),
 	}
 }
 

@@ -52,7 +52,7 @@ func lingers(m *state.Member) bool { return whyLingers(m) != "" }
 func whyLingers(m *state.Member) string {
 	switch seen := m.Seen; {
 	case !m.Stopping() || seen.Epoch != m.Epoch:
-	case seen.Reason == spec.ReasonStillLocked, seen.Reason == spec.ReasonStillRunning:
+	case seen.Reason == spec.ReasonStillLocked, seen.Reason == spec.ReasonStillRunning, seen.Reason == spec.ReasonSlowShutdown:
 		return seen.Reason
 	case seen.Reason == spec.ReasonDeposed && seen.Phase != spec.MemberStopped: // it has survived its kill
 		return spec.ReasonStillRunning

@@ -103,9 +103,10 @@ var notices = map[string]notice{
 		next: "rebuild each of those replicas, one at a time and before the primary changes. Import with the binary log on in the future",
 	},
 	"snapshot-failed": {
-		reason:  "SnapshotNotSaved",
-		verb:    verb{"cannot save its snapshot", "cannot save their snapshots"},
-		message: "the server's last background save has failed, so its RDB file is outdated. Without appendonly, a restart loses all later writes",
+		reason: "SnapshotNotSaved",
+		verb:   verb{"cannot save its snapshot", "cannot save their snapshots"},
+		message: "the server's last background save has failed, so its RDB file is outdated. " +
+			"Without failover, the server by default refuses writes until a save succeeds",
 		next: "make sure that the disk has room for a second copy of that file, and that the node has free memory. The member's log has the cause. " +
 			"This warning ends after a successful save",
 	},

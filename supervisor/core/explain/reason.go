@@ -1139,6 +1139,14 @@ var reasons = []Reason{
 		"supctl describe member {member}",
 	},
 	{
+		spec.ReasonSlowShutdown,
+		lasting,
+		"SlowShutdown: Redis and Valkey save their data when they stop, and keep running if that fails",
+		"wait if the log shows a save in progress. If the save has failed, correct the cause, and send the server the command SHUTDOWN or another SIGTERM. " +
+			"To have the server killed sooner, apply a shorter stop.timeout",
+		"supctl logs {member}",
+	},
+	{
 		spec.ReasonStopTimeout,
 		lasting,
 		"StopTimeout: a process that does not exit within its stop timeout is killed",

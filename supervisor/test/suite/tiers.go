@@ -65,6 +65,7 @@ var essential = stage{jobs: 2, patterns: []string{
 	"TestLongArchives/archive/restore_unfinished",
 	"TestLongReleasedArchives",
 	"TestLongScripts",
+	"TestLongDatabaseScripts/database/(redis_slow_save|later_series)",
 	"TestLongSearch.*",
 	"TestLongImages/images/^data$",
 	"TestLongRollingUpgrade/" + lastRelease,
