@@ -228,7 +228,7 @@ func TestBuiltInProgramsRunAsATeamsOwnUser(t *testing.T) {
 		node := *g.n.View().Node("node-1")
 		node.Root = true
 		g.n.Do(&state.RegisterNode{Node: node})
-		set := "statefulset \"app\" {\nreplicas = 0\nprocess \"main\" { image = \"" + b.Name() + "\" }\n}\n"
+		set := "statefulset \"app\" {\nreplicas = 0\nvolume \"data\" {}\nprocess \"main\" { image = \"" + b.Name() + "\" }\n}\n"
 		g.taken(g.apply(g.team, set))
 		g.runsAs(shopUser)
 		g.taken(g.apply(g.admin, shop("privileged = true")+set))
