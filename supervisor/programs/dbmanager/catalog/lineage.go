@@ -68,6 +68,33 @@ func ChooseLineage(all []Lineage, id string, target time.Time) (Lineage, error) 
 	}
 }
 
+// ChooseSnapshotLineage is ChooseLineage for an archive of snapshots, in which a time selects the latest earlier backup. A time after
+// a lineage's last check, such as the moment before its server lost all keys, therefore selects that lineage.
+//
+// That does not hold if another lineage had begun by then. Its backups from before that time may have expired or been lost, and the
+// restore would silently return much older data.
+func ChooseSnapshotLineage(all []Lineage, id string, target time.Time) (Lineage, error) {
+	considered := xslices.Filter(all, func(l Lineage) bool { return !l.Record.Until.IsZero() && (id == "" || id == l.ID) })
+	mayHaveHadTarget := func(l Lineage) bool {
+		return l.Covers(target) || (l.Record.From.After(target) && l.wasBegunBefore(target))
+	}
+	ended := xslices.Filter(considered, func(l Lineage) bool { return l.Record.Checked.Before(target) })
+
+	if len(ended) > 0 && !slices.ContainsFunc(considered, mayHaveHadTarget) {
+		target = slices.MaxFunc(ended, compareChecks).Record.Checked
+	}
+	return ChooseLineage(all, id, target)
+}
+
+func compareChecks(a, b Lineage) int { return a.Record.Checked.Compare(b.Record.Checked) }
+
+// wasBegunBefore reports whether a backup of the lineage can have ended by t. The ID has the second in which the lineage was begun, and
+// the end of a backup is rounded up to the next one.
+func (l Lineage) wasBegunBefore(t time.Time) bool {
+	second := t.UTC().Format("20060102-150405")
+	return l.ID[:len(second)] < second
+}
+
 // Covers reports whether a time is within the lineage's record.
 func (l Lineage) Covers(t time.Time) bool {
 	inRecord := !t.Before(l.Record.From) && !t.After(l.Record.Checked)
@@ -77,7 +104,7 @@ func (l Lineage) Covers(t time.Time) bool {
 // endings returns the lineage with the latest check, and those that it cannot be assumed to continue: a lineage that was
 // written at the same time, or that has another database. The latest may be an empty replacement.
 func endings(all []Lineage) []Lineage {
-	latest := slices.MaxFunc(all, func(a, b Lineage) int { return a.Record.Checked.Compare(b.Record.Checked) })
+	latest := slices.MaxFunc(all, compareChecks)
 	return xslices.Filter(all, func(l Lineage) bool {
 		return l.ID == latest.ID || l.Record.Checked.After(latest.Record.From) || !latest.descendsFrom(l)
 	})

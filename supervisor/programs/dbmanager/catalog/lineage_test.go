@@ -56,6 +56,29 @@ func TestRestoreSelectsLineages(t *testing.T) {
 	}
 }
 
+func TestATimeAfterALineageOfSnapshotsSelectsThatLineage(t *testing.T) {
+	t.Parallel()
+	old := catalog.Lineage{ID: "20260301-010000-000001", Record: catalog.Record{From: hour(1), Until: hour(2), Checked: hour(3)}}
+	newer := catalog.Lineage{ID: "20260301-050000-000001", Record: catalog.Record{From: hour(7), Until: hour(8), Checked: hour(9)}}
+
+	for name, c := range map[string]struct {
+		id     string
+		target time.Time
+		want   string
+	}{
+		"a time before the next lineage began":             {"", hour(4), old.ID},
+		"a time in the second in which it began":           {"", hour(5).Add(time.Millisecond), old.ID},
+		"a time after the last check of all":               {"", hour(10), newer.ID},
+		"a time for which the next lineage has no backup":  {"", hour(6), ""},
+		"the same time in the lineage that the user names": {old.ID, hour(6), old.ID},
+		"a time before the first backup":                   {"", hour(0), ""},
+	} {
+		if got, err := catalog.ChooseSnapshotLineage([]catalog.Lineage{old, newer}, c.id, c.target); got.ID != c.want || (err == nil) != (c.want != "") {
+			t.Errorf("%s: got lineage %q and error %v, want %q", name, got.ID, err, c.want)
+		}
+	}
+}
+
 func TestAnUnreadableLineageDoesNotBlockANamedOne(t *testing.T) {
 	t.Parallel()
 	damaged := catalog.Lineage{ID: "20260101-000000-000001", Unreadable: errors.New("its record is damaged")}

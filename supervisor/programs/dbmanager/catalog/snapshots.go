@@ -196,7 +196,7 @@ func (c *Snapshots) NoteCorrupt(id string) {
 	}
 }
 
-// Candidates returns the backup that a restore should use, followed by those to which it can fall back. They may be damaged.
+// Candidates returns the backup that a restore should use, followed by the earlier ones. They may be damaged.
 // A zero target stands for the end of the archive.
 func (c *Snapshots) Candidates(target time.Time) []*Snapshot {
 	candidates := slices.Clone(c.All)
