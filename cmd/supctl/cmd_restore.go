@@ -47,7 +47,10 @@ volume. Deleting the copy moves its volumes to the trash.
 
 With -f, the command reads the definition of SET from a file, so the set need not exist. With
 -f and without --as, it applies the file, and restores SET under its own name. Use that after
-the loss of all hosts. It skips any other new set with an archive, which would start empty.
+the loss of all hosts. It skips any other new set with an archive, which needs its own restore.
+
+A set without a database does not start while its archive has backups, or cannot be read. To
+fill such a set, run the command without --as. To let it start empty, add --abandon.
 
 With --confirm SET and without --as, the restore replaces the data of a stopped or deleted set.
 The previous volumes are kept until you release them. Try the time with a copy first.
@@ -62,6 +65,7 @@ arguments, 3 not found, 4 refused or the set has data, 5 no leader, 6 timed out 
 continues).`,
 		Example: `  supctl restore pg --as copy --time '2026-03-01 14:05:00 UTC' --wait
   supctl restore pg --as copy --dry-run
+  supctl restore pg --wait
   supctl restore pg -f postgres.hcl --wait
   supctl restore pg --time 2026-03-01T14:05:00Z --confirm pg --wait`,
 		Args:        cobra.ExactArgs(1),
@@ -72,7 +76,7 @@ continues).`,
 	cmd.Flags().StringVar(&f.lineage, "lineage", "", "`ID` of the history to restore, if several could be meant")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "print the definition of the new set without changing anything")
 	cmd.Flags().StringVar(&f.confirm, "confirm", "", "name of the `SET`, to confirm that its data is replaced or its restore abandoned")
-	cmd.Flags().BoolVar(&f.abandon, "abandon", false, "remove the set's restore, so that it starts empty if it has no data")
+	cmd.Flags().BoolVar(&f.abandon, "abandon", false, "do without a restore, so that the set starts empty if it has no data")
 	a.filesFlag(cmd, &f.files)
 	f.add(cmd, "the restored set is ready")
 	cmd.RunE = a.doWithWait(&f.waitFlags, func(cmd *cobra.Command, args []string) error {
@@ -162,7 +166,7 @@ func (f *restoreFlags) restoreOf(original *spec.StatefulSet) (*spec.RestoreSpec,
 		corrected := *original.Spec.Restore
 		corrected.Time, corrected.Lineage = f.time, f.lineage
 		return &corrected, nil
-	case intoStoredSet && f.confirm == "":
+	case intoStoredSet && f.confirm == "" && !awaitsRestore(original):
 		return nil, usagef("statefulset %s has no unfinished restore. Specify the name of a copy with --as NEW. "+
 			"To replace the set's own data instead, stop it and add --confirm %[1]s", name)
 	case archive == nil:
@@ -176,13 +180,18 @@ func isUnfilled(s *spec.StatefulSet) bool {
 	return s.Spec.Restore != nil && s.Status != nil && !s.Status.Formed && (s.Status.Restore == nil || s.Status.Restore.CompletedAt == nil)
 }
 
+// awaitsRestore reports whether a stored set has no database, and does not start beside its archive.
+func awaitsRestore(s *spec.StatefulSet) bool {
+	return s.Status != nil && s.Status.Restore != nil && s.Status.Restore.Awaited
+}
+
 func (a *app) abandonRestore(ctx context.Context, c *client.Client, set string, f restoreFlags) error {
 	defs, index, err := a.originalDefinition(ctx, c, set, f.files)
 	if err != nil {
 		return err
 	}
 	if f.confirm == "" {
-		a.notef("Without its restore, %s starts with an empty database unless it has data. Its members restart.", set)
+		a.notef("Without a restore, %s starts with an empty database unless it has data. Its members restart.", set)
 		if f.confirm, err = a.typeName("abandon the restore of statefulset "+set, "set", set); err != nil {
 			return err
 		}
@@ -234,7 +243,7 @@ func (a *app) printDefinition(s *spec.StatefulSet) error {
 	return a.written()
 }
 
-// checkRestoreTarget refuses to restore into an existing set, except as a correction or a confirmed replacement.
+// checkRestoreTarget refuses to restore into an existing set, unless that set lacks its data or the user has confirmed its replacement.
 func (a *app) checkRestoreTarget(ctx context.Context, c *client.Client, restored *spec.StatefulSet, f restoreFlags) error {
 	meta, restore := restored.Metadata, restored.Spec.Restore
 	stored, _, err := client.Get[spec.StatefulSet](ctx, c, client.StatefulSets, meta.Namespace, meta.Name, client.ReadOptions{})
@@ -249,7 +258,7 @@ func (a *app) checkRestoreTarget(ctx context.Context, c *client.Client, restored
 	switch {
 	case f.as != "" && !isUnfilledCopy:
 		return spec.Errorf(spec.CodeRefused, "statefulset %s already exists. Delete it, or choose another name with --as", meta.Name)
-	case !isUnfilled(stored) && f.confirm == "":
+	case !isUnfilled(stored) && !awaitsRestore(stored) && f.confirm == "":
 		return spec.Errorf(spec.CodeRefused, "statefulset %s already exists, and has no unfinished restore. Choose another name with --as. "+
 			"To replace its data instead, stop it and add --confirm %[1]s", meta.Name)
 	case isUnfilled(stored) && stored.Spec.Restore.Time != "" && restore.Time == "":

@@ -19,6 +19,8 @@ func (d *describer) archive(s *spec.StatefulSet, st *spec.StatefulSetStatus) {
 	}
 	switch r := st.Restore; {
 	case r == nil:
+	case r.Awaited:
+		d.field("Waiting for", "a restore, because the set has no database and its archive may have one")
 	case r.CompletedAt == nil:
 		d.field("Restoring", "%s", r.Progress)
 	default:

@@ -10,12 +10,8 @@ import (
 
 // An archive's check also examines the lineages that the set no longer writes, because those can hold most of the retention period.
 
-const (
-	// examineEvery leaves half a day for an examination that takes many checks.
-	examineEvery = 12 * time.Hour
-	// PredecessorNotice is how long a new set reports the backups of an earlier set with its name.
-	PredecessorNotice = 24 * time.Hour
-)
+// examineEvery leaves half a day for an examination that takes many checks.
+const examineEvery = 12 * time.Hour
 
 // LineageFindings is what a run has found in a lineage that has ended, or that ends with the run.
 type LineageFindings struct {
@@ -39,14 +35,6 @@ func (a *Archive) LineagesToExamine(run BackupRun) []string {
 	})
 	slices.SortStableFunc(due, func(a, b spec.EarlierLineage) int { return a.LastExamination().At.Compare(b.LastExamination().At) })
 	return xslices.Map(due, func(l spec.EarlierLineage) string { return l.ID })
-}
-
-// IsNewAndUnrestored reports whether the set was created within the last day, and not from an archive. Such a set may have been
-// recreated empty by mistake. Its checks therefore look for backups of an earlier set with the same name, and its status reports
-// them.
-func (s *Set) IsNewAndUnrestored(now time.Time) bool {
-	isNew := s.Meta.CreatedAt != nil && now.Sub(*s.Meta.CreatedAt) < PredecessorNotice
-	return isNew && s.Spec.Restore == nil && s.Restored == nil
 }
 
 // lastExamination summarizes what the checks have found in the present lineage: which periods can be restored, and when that was

@@ -26,8 +26,7 @@ type ArchiveReport struct {
 	Contents *spec.ArchiveContents `json:"contents,omitempty"`
 	// Ended is nil unless the run has examined earlier lineages. The pointer keeps reports comparable.
 	Ended *[]LineageFindings `json:"ended,omitempty"`
-	// Predecessor is the latest lineage in which an earlier set of this name has archived another database. Only the checks of
-	// a new set look for one.
+	// Predecessor is unused. The stored reports of releases up to 0.9.0 can have it.
 	Predecessor string `json:"predecessor,omitempty"`
 }
 
@@ -42,12 +41,12 @@ func (r ArchiveReport) Equal(other ArchiveReport) bool {
 	return r == other
 }
 
-// WithoutExaminations returns the observation without the fields that need the feature LineageExaminations. While the cluster has
-// an older node, the log drops those fields, so an agent that included them would repeat its report forever.
+// WithoutExaminations returns the observation without the field that needs the feature LineageExaminations. While the cluster has
+// an older node, the log drops that field, so an agent that included it would repeat its report forever.
 func (o Observation) WithoutExaminations() Observation {
 	o.Backups = slices.Clone(o.Backups)
 	for i := range o.Backups {
-		o.Backups[i].Archive.Ended, o.Backups[i].Archive.Predecessor = nil, ""
+		o.Backups[i].Archive.Ended = nil
 	}
 	return o
 }

@@ -19,7 +19,7 @@ type BackupRecord struct {
 	Requested time.Time `json:"requested,omitzero"`
 	// FullRequested means that the next run must be a full base backup.
 	FullRequested bool `json:"fullRequested,omitempty"`
-	// AwaitsRequest means that the set may have lost its data, so that the schedule is suspended until a user requests a run.
+	// AwaitsRequest means that the set may have lost or replaced its data, so that the schedule is suspended until a user requests a run.
 	AwaitsRequest bool `json:"awaitsRequest,omitempty"`
 	// IsPinned means that a new member may be empty, so that only the member of LastSuccess runs the backup. A success ends that.
 	// For requests, see AwaitsPinnedMember.
@@ -111,6 +111,9 @@ func (v *View) Backup(s *Set, name string) (Backup, bool) {
 // LogNames returns the names of the logs of a member that runs the template t. Its backups may be newer than t.
 func (v *View) LogNames(m *Member, t spec.Template) []string {
 	names := t.LogNames()
+	if t.Archive != nil { // an empty member searches the archive in place of a restore
+		names = xslices.AppendNew(names, spec.InitProcess(spec.RestoreStep))
+	}
 	for _, r := range cmp.Or(v.Set(m.Namespace, m.Set), &Set{}).Backups {
 		names = xslices.AppendNew(names, spec.BackupLog(r.Name))
 	}

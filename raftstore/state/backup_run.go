@@ -80,7 +80,9 @@ func (c *RequestBackup) apply(t *tx) *spec.Error {
 	b.Requested, b.AwaitsRequest = t.now, false
 	b.IsPinned = b.IsPinned && !endsPin
 	b.FullRequested = b.FullRequested || c.Full
-	t.saveBackup(s, b.BackupRecord)
+	requested := *s
+	requested.DataReplaced = s.DataReplaced && s.IsArchiveBackup(c.Name)
+	t.saveBackup(&requested, b.BackupRecord)
 	t.event(c.Namespace, "statefulset/"+c.Set, "BackupRequested", "backup %s requested", c.Name)
 	return nil
 }
@@ -222,57 +224,6 @@ func (t *tx) saveBackup(old *Set, r BackupRecord) {
 	t.noteSet(&s)
 }
 
-// holdBackupsAfterLoss is called with the record that m had before its start. If m gets empty volumes and no other member can fill them,
-// the set's backup may be the only copy. A command that mirrors the data or keeps the last few runs would destroy that copy, so the set's
-// own backups wait for a user. A set that has only grown has lost nothing, so its backups continue on the member of their last success.
-// An archive protects itself, by beginning a new lineage.
-func (t *tx) holdBackupsAfterLoss(s *Set, m *Member) {
-	isNew := m.Epoch == 0 && m.VolumesState == VolumesNew
-	startsEmpty := (m.Fresh || isNew) && t.HasVolumes(s, m.Ordinal)
-	if !startsEmpty || !t.Supports(HeldBackups) {
-		return
-	}
-
-	for _, r := range s.Backups {
-		if s.IsArchiveBackup(r.Name) || r.LastSuccess == nil || r.AwaitsRequest || t.hasSource(m, r) {
-			continue
-		}
-		if hasGrown := !m.Fresh && m.Ordinal > r.LastSuccess.Ordinal; hasGrown {
-			r.IsPinned = true
-		} else {
-			r.AwaitsRequest, r.Requested = true, time.Time{}
-			t.warn(m.Namespace, "statefulset/"+m.Set, "BackupHeld", "backup %s is suspended, because %s", r.Name, r.WhyHeld(s))
-		}
-		t.saveBackup(t.Set(m.Namespace, m.Set), r)
-	}
-}
-
-// hasSource reports whether m can get the data from a healthy member. A member that may not run the backup may be empty itself.
-func (t *tx) hasSource(m *Member, r BackupRecord) bool {
-	return slices.ContainsFunc(t.SetMembers(m.Namespace, m.Set), func(other *Member) bool {
-		healthy, _, _ := t.Healthy(other)
-		return healthy && other.Ordinal != m.Ordinal && r.Allows(other)
-	})
-}
-
-// Allows reports whether neither AwaitsRequest nor IsPinned keeps the backup from running on m.
-func (r *BackupRecord) Allows(m *Member) bool {
-	return !r.AwaitsRequest && (!r.IsPinned || m.Ordinal == r.LastSuccess.Ordinal)
-}
-
-// AwaitsPinnedMember reports whether b is pinned, and cannot run on its member now. Only then does a request end the pin, because a
-// retry would otherwise pass over the member that has the data.
-func (v *View) AwaitsPinnedMember(s *Set, b Backup) bool {
-	canRun := func(m *Member) bool { return b.Allows(m) && v.CanBackUp(s, m, b.Definition) }
-	return b.IsPinned && !slices.ContainsFunc(v.SetMembers(s.Meta.Namespace, s.Meta.Name), canRun)
-}
-
-// WhyHeld explains AwaitsRequest or IsPinned, and says how to end it.
-func (r *BackupRecord) WhyHeld(s *Set) string {
-	return "a member has started with empty volumes, and a run could overwrite the last backup. When the data is back, run: " +
-		spec.WithNamespace("supctl backup "+s.Meta.Name+" "+r.Name, s.Meta.Namespace)
-}
-
 // followBackups gives s one record for each backup in its definition. The record determines when the next run is due, so a backup
 // keeps it as long as it keeps its name. A backup that has left the definition causes a warning, because the set would otherwise
 // lose that protection unnoticed.
@@ -287,7 +238,8 @@ func (t *tx) followBackups(s *Set) {
 
 	var records []BackupRecord
 	for _, b := range defined {
-		r := BackupRecord{Name: b.Name, DefinedAt: t.now}
+		isOwn := s.Spec.Archive == nil || !spec.IsArchiveBackup(b.Name)
+		r := BackupRecord{Name: b.Name, DefinedAt: t.now, AwaitsRequest: s.DataReplaced && isOwn}
 		if i := s.backupIndex(b.Name); i >= 0 {
 			r = s.Backups[i]
 		}

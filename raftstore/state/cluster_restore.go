@@ -165,6 +165,8 @@ func (t *tx) restoreSet(s *View, old *Set) {
 		next.Archive = now.Archive
 		next.Restored = now.Restored
 		next.RestoredInPlace = now.RestoredInPlace
+		next.EmptyStart = now.EmptyStart
+		next.DataReplaced = now.DataReplaced
 		next.Replication = now.Replication
 		next.AcceptLost = now.AcceptLost
 		next.Stopped = now.Stopped

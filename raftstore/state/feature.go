@@ -149,6 +149,10 @@ const (
 	CopiesOfSeveralUsers
 	// LeftArchives records Secret.LeftArchive.
 	LeftArchives
+	// HeldEmptyStarts lets a node keep an empty member from starting beside its archive, and records Set.EmptyStart.
+	HeldEmptyStarts
+	// ReplacedDataRecords records Set.DataReplaced.
+	ReplacedDataRecords
 
 	featureCount
 )
@@ -228,7 +232,9 @@ var features = [featureCount]struct {
 	SeparateSecretReloads:   {"DropMember mayReturn", "0.9.0"},
 	HeldBackups:             {"DropMember mayReturn", "0.9.0"},
 	CopiesOfSeveralUsers:    {"DropMember mayReturn", "0.9.0"},
-	LeftArchives:            {"DropMember mayReturn", "0.9.0"},
+	LeftArchives:            {"Report members.seen.awaitsRestore", "0.10.0"},
+	HeldEmptyStarts:         {"Report members.seen.awaitsRestore", "0.10.0"},
+	ReplacedDataRecords:     {"Report members.seen.awaitsRestore", "0.10.0"},
 }
 
 // featureFields has the least Level.Fields for each Feature. It is computed once, because the planner asks often.

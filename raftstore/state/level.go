@@ -338,6 +338,7 @@ var addedFields = []addedField{
 	{"StopMember ifUnreadySince", droppable},
 	{"FollowRevision ifUnreadySince", droppable},
 	{"DropMember mayReturn", droppable},
+	{"Report members.seen.awaitsRestore", droppable},
 }
 
 // orFirst raises l to the Level of the first release, which every node has even if it has registered none.

@@ -192,6 +192,7 @@ func (t *tx) observe(old *Member, seen Observation) {
 	t.recordBackupResults(&m)
 	t.recordRestore(old, &m)
 	t.noteFilled(old, &m)
+	t.followEmptyStart(&m)
 	t.noteJoined(old, &m)
 
 	if ready := m.Ready(); ready != wasReady {

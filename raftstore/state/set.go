@@ -181,6 +181,7 @@ func (t *tx) createSet(c *PutSet) *spec.Error {
 	if previous != nil && c.Restore != "" {
 		s.RestoredInPlace = previous.RestoredInPlace || c.Restore == spec.ReplaceData
 	}
+	s.DataReplaced = t.inheritsHeldBackups(previous)
 	if err := t.checkRetainedRoles(s); err != nil {
 		return err
 	}

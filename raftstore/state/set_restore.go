@@ -14,10 +14,11 @@ import (
 // restore block must stay in its definition, or the set could start with an empty database. s may be nil.
 func (s *Set) RestorePending() bool { return s != nil && s.Spec.Restore != nil && !s.Formed }
 
-// awaitsData reports whether s has a pending restore from an archive that has not put a database into any volume yet. Such a set has
-// no data to lose, so its restore can be corrected, repeated or abandoned without a confirmation.
+// awaitsData reports whether s awaits a restore from an archive, or has a pending one that has not put a database into any volume yet.
+// Such a set has no data to lose, so its restore can be begun, corrected, repeated or abandoned without a confirmation.
 func (v *View) awaitsData(s *Set) bool {
-	return s.RestorePending() && s.Restored == nil && !slices.ContainsFunc(v.claimedVolumes(s.Meta.Namespace, s.Meta.Name), (*Volume).mayHaveData)
+	isWaiting := s.AwaitsRestore() || (s.RestorePending() && s.Restored == nil)
+	return isWaiting && !slices.ContainsFunc(v.claimedVolumes(s.Meta.Namespace, s.Meta.Name), (*Volume).mayHaveData)
 }
 
 // mayHaveData reports whether the volume may hold data that a restore must not overwrite. Any existing directory may, unless it was
@@ -33,22 +34,24 @@ func (v *View) claimedVolumes(ns, set string) []*Volume {
 	return slices.DeleteFunc(slices.Collect(v.SetVolumes(ns, set)), func(vol *Volume) bool { return !vol.Current() || vol.InTrash() })
 }
 
-// noteFilled clears the flag Unfilled on a set's volumes when a member first reports a sign of a database: a finished restore, a
-// started process or a state of replication. From then on the volumes count as having data, so another restore cannot replace them
-// without a confirmation.
+// noteFilled clears the flag Unfilled on a set's volumes when a member first reports a sign of a database. From then on the volumes
+// count as having data, so another restore cannot replace them without a confirmation.
 //
 // All volumes of the set are cleared, because the other members may begin to copy that database at any time.
 func (t *tx) noteFilled(old, m *Member) {
-	hasDatabase := func(seen Observation) bool {
-		hasStarted := !seen.StartedAt.IsZero() || seen.Replication.Process != ""
-		return seen.Epoch == m.Epoch && (seen.Restored != nil || hasStarted)
-	}
-	if !hasDatabase(m.Seen) || hasDatabase(old.Seen) {
+	if !m.hasDatabase() || old.hasDatabase() {
 		return
 	}
 	if anyUnfilled(t.MemberVolumes(m.Namespace, m.Set, m.Ordinal)) {
 		t.assumeFilled(slices.Collect(t.SetVolumes(m.Namespace, m.Set)))
 	}
+}
+
+// hasDatabase reports whether the member's present epoch shows a sign of a database: a finished restore, a started process or a state
+// of replication.
+func (m *Member) hasDatabase() bool {
+	hasStarted := !m.Seen.StartedAt.IsZero() || m.Seen.Replication.Process != ""
+	return m.Seen.Epoch == m.Epoch && (m.Seen.Restored != nil || hasStarted)
 }
 
 // assumeFilled records that volumes which were created for a restore from an archive may hold a database from now on, so that no
@@ -117,6 +120,7 @@ func (t *tx) beginRestore(c *PutSet) *spec.Error {
 
 	switch {
 	case !hasData:
+		t.endEmptyStart(old)
 		return t.storeAndRetry(c)
 	case c.Restore == spec.ReplaceData:
 		return t.replaceData(c, old)
@@ -128,14 +132,20 @@ func (t *tx) beginRestore(c *PutSet) *spec.Error {
 		"To replace its data instead, stop that set, restore it without --as, and add --confirm %s", c.Name, c.Name)
 }
 
-// abandonRestore stores a definition without its restore block, because the user has cancelled the restore. If the restore has
-// produced no data yet, all members restart with the new definition immediately. Otherwise, they may be serving, so the change is an
-// ordinary rollout.
+// abandonRestore stores a definition without its restore block, because the user has cancelled the restore or accepts an empty start.
+// If the set has no data yet, all members restart with the new definition immediately. Otherwise, they may be serving, so the change is
+// an ordinary rollout.
 func (t *tx) abandonRestore(c *PutSet) *spec.Error {
+	store := c.store
 	if t.awaitsData(t.Set(c.Namespace, c.Name)) {
-		return t.storeAndRetry(c)
+		store = func(t *tx) *spec.Error { return t.storeAndRetry(c) }
 	}
-	return c.store(t)
+	if err := store(t); err != nil {
+		return err
+	}
+
+	t.acceptEmptyStart(t.Set(c.Namespace, c.Name))
+	return nil
 }
 
 // storeAndRetry stores the definition of a set that has no data yet, and restarts all its members with it, in order to begin, correct
@@ -177,6 +187,7 @@ func (t *tx) replaceData(c *PutSet, old *Set) *spec.Error {
 		s.Formed, s.RestoredInPlace = false, true
 		s.Restored, s.Replication, s.Upgrade = nil, nil, nil
 		s.AcceptLost, s.Gone = nil, nil
+		s.EmptyStart = ""
 		t.beginLineage(&s, "the set was restored from its archive")
 		t.noteSet(&s)
 	}

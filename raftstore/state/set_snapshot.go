@@ -482,6 +482,7 @@ func (t *tx) completeRestore(c *SwitchVolumes) *spec.Error {
 	t.forgetUpgrade(t.Set(c.Namespace, c.Set))
 	t.followRestore(t.Set(c.Namespace, c.Set))
 	t.forkArchive(c.Namespace, c.Set, "snapshot "+snapshot.Name+" was restored")
+	t.holdOwnBackups(c.Namespace, c.Set)
 	t.recordOutcome(op, false, "")
 	t.event(c.Namespace, "statefulset/"+c.Set, "SnapshotRestored",
 		"restored the set's volumes from snapshot %s. The previous volumes are kept until you release them", snapshot.Name)

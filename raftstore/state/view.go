@@ -229,6 +229,10 @@ type Set struct {
 	Restored *Restored `json:"restored,omitempty"`
 	// RestoredInPlace means that a restore has replaced the set's data. A restore block in the set's file predates that.
 	RestoredInPlace bool `json:"restoredInPlace,omitempty"`
+	// EmptyStart is set while a set without a database waits beside its archive, or may start although it has one.
+	EmptyStart EmptyStart `json:"emptyStart,omitempty"`
+	// DataReplaced means that the set's data has replaced earlier data, and that no user has run one of its own backups since.
+	DataReplaced bool `json:"dataReplaced,omitempty"`
 	// LastCopy is the latest snapshot or restore of the set's volumes. It may still be in progress.
 	LastCopy *CopyRecord `json:"lastCopy,omitempty"`
 	// Upgrade is the latest major upgrade of the set's database. It may still be in progress.
@@ -442,6 +446,8 @@ type Observation struct {
 	Backups []BackupResult `json:"backups,omitempty"`
 	// Restored is where the restore step has stopped, if it has filled the member's volumes in this epoch.
 	Restored *string `json:"restored,omitempty"`
+	// AwaitsRestore means that the member has failed to start because it has no database, and its archive has backups or cannot be read.
+	AwaitsRestore bool `json:"awaitsRestore,omitempty"`
 	// StaleSecrets are the first few secrets that differ from what the member was started with.
 	StaleSecrets []spec.StaleSecret `json:"staleSecrets,omitempty"`
 	// OutdatedFiles are the first few programs and libraries that the member runs, and that have changed on disk.

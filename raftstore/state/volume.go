@@ -69,7 +69,7 @@ type Volume struct {
 	// Inherited means that the volume has a member's data from a cluster that had formed, and that no formed set has used it since
 	// (see set_resume.go).
 	Inherited bool `json:"inherited,omitempty"`
-	// Unfilled means that the volume was created for a restore from an archive, and that no member has had a database since.
+	// Unfilled means that the volume was created for a restore from an archive or awaits one, and that no member has had a database since.
 	Unfilled bool `json:"unfilled,omitempty"`
 	// Limit is the node's last report on the enforcement of Size.
 	Limit SizeLimit `json:"limit,omitzero"`

@@ -285,6 +285,7 @@ func (t *tx) useTakenVolumes(m *Member) {
 			v.Owner = own.Owner
 			t.makeCurrent(v, spec.VolumeBound, replaced)
 			t.moveTo(t.Member(m.Namespace, m.Set, m.Ordinal), v.Node)
+			t.holdBackupsAfterAdoption(m, own)
 			break
 		}
 	}

@@ -49,14 +49,3 @@ func TestAnEndedLineageIsExaminedTwiceADay(t *testing.T) {
 	examineAfter(24 * time.Hour)
 	s.wantProblem("a day later", "ArchiveEarlierLoss", false)
 }
-
-func TestANewSetReportsEarlierBackupsForADay(t *testing.T) {
-	t.Parallel()
-	s := newFilledWeb(t)
-	report := s.covering(s.Now(), 0)
-	report.Predecessor = "20260101-000000-000001"
-	s.run(spec.ArchiveCheck, "", report)
-	s.wantProblem("on the first day", "ArchiveNotRestored", true)
-	s.Advance(24 * time.Hour)
-	s.wantProblem("on the second day", "ArchiveNotRestored", false)
-}

@@ -34,6 +34,12 @@ func chooseRestore(w warningSink, v *state.View, in *spec.StatefulSet, images re
 		warn(w, warnings...)
 	}
 
+	// A new restore block is the declarative form of the restore that an empty set waits for.
+	stored := v.Set(in.Metadata.Namespace, in.Metadata.Name)
+	if action == "" && stored.AwaitsRestore() && in.Spec.Restore != nil && !in.Spec.Restore.SelectsSameData(stored.Spec.Restore) {
+		action = spec.RunRestore
+	}
+
 	// With an older node, all actions except a replacement work as ordinary changes of the block.
 	if action != spec.ReplaceData && !v.Supports(state.LastingRestores) {
 		action = ""

@@ -56,7 +56,7 @@ const (
 	RunRestore RestoreAction = "Run"
 	// ReplaceData is RunRestore, except that a stopped or deleted set may have data. Its volumes are kept as Abandoned.
 	ReplaceData RestoreAction = "Replace"
-	// AbandonRestore removes the restore block, so that a set without data starts empty.
+	// AbandonRestore removes the restore block, and lets a set without data start empty, even if its archive has backups.
 	AbandonRestore RestoreAction = "Abandon"
 	// KeepRestore is refused unless the block is the stored one. The server sets it when it has added that block.
 	KeepRestore RestoreAction = "Keep"

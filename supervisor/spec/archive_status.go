@@ -26,6 +26,9 @@ type ArchiveStatus struct {
 
 // RestoreStatus is the state of the restore that fills a set.
 type RestoreStatus struct {
+	// Awaited means that no restore has begun. The set has no database, and does not create one, because its archive has
+	// backups or cannot be read.
+	Awaited bool `json:"awaited,omitempty"`
 	// Progress is what the restore is doing. It is set while the restore runs.
 	Progress string `json:"progress,omitempty"`
 	// CompletedAt is null until the restore has reported its Result.

@@ -20,6 +20,8 @@ type Error struct {
 	Log string
 	// MissingUser or MissingGroup is the account that the node lacks, if that is the cause.
 	MissingUser, MissingGroup string
+	// AwaitsRestore is as in state.Observation.
+	AwaitsRestore bool
 }
 
 func (f *Error) Error() string { return f.Message }

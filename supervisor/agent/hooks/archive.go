@@ -42,14 +42,13 @@ func (hr *Runner) archiveBackup(ctx context.Context, b state.Backup, c commandRu
 		"SUP_ARCHIVE_REQUESTED=" + strconv.FormatBool(b.Running.Requested),
 		"SUP_ARCHIVE_DAMAGED=" + set.Archive.Damaged,
 		"SUP_ARCHIVE_ENDED=" + strings.Join(set.Archive.LineagesToExamine(*b.Running), " "),
-		"SUP_ARCHIVE_NEW=" + strconv.FormatBool(set.IsNewAndUnrestored(b.Running.StartedAt)),
 	})
 	var output []byte
 	c.output, c.explains = &output, true
 	err := hr.try(ctx, c)
 
 	report, invalid := parseArchiveReport(lastReport(output, reportPrefix))
-	report.Damaged, report.Predecessor = hr.redactedLine(report.Damaged), hr.redactedLine(report.Predecessor)
+	report.Damaged = hr.redactedLine(report.Damaged)
 	if invalid == nil {
 		report.Ended, invalid = parseEnded(lastReport(output, endedPrefix), set.Archive, hr.redactedLine)
 	}
@@ -122,9 +121,6 @@ func parseArchiveReport(line string) (report state.ArchiveReport, err error) {
 			valid = err == nil && report.Gaps >= 0
 		case "damaged":
 			report.Damaged = value
-			valid = objectName.MatchString(value)
-		case "predecessor":
-			report.Predecessor = value
 			valid = objectName.MatchString(value)
 		case "needs":
 			report.Needs = state.ArchiveNeed(value)

@@ -22,6 +22,9 @@ func (hr *Runner) WhileHeld(ctx context.Context, r *render.Rendering) (reconcile
 
 // BeforeStart runs the hooks that precede a start, and then the init steps.
 func (hr *Runner) BeforeStart(ctx context.Context, r *render.Rendering) (reconcile.HookResults, error) {
+	if err := hr.guardEmptyStart(ctx, r); err != nil {
+		return reconcile.HookResults{}, err
+	}
 	results, err := hr.runAll(ctx, spec.BeforeStart, r)
 	if err != nil {
 		return results, err

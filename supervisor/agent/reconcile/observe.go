@@ -308,6 +308,7 @@ func phase(t *spec.Template, s Observed, obs *state.Observation) {
 		obs.Reason = s.Failure.Reason
 		obs.Message = s.Failure.Message
 		obs.Log = s.Failure.Log
+		obs.AwaitsRestore = s.Failure.AwaitsRestore
 		obs.MissingUser = s.Failure.MissingUser
 		obs.MissingGroup = s.Failure.MissingGroup
 		return

@@ -41,6 +41,8 @@ type Part struct {
 	Duty state.Duty
 	// ShellIsUnknown is the result of View.ShellIsUnknown for the set.
 	ShellIsUnknown bool
+	// GuardsEmptyStart is the result of View.GuardsEmptyStart for the set.
+	GuardsEmptyStart bool
 	// Trial is the length of the trial with which new probes of the member begin, or 0.
 	Trial time.Duration
 	// SaveTimeouts replace the template's default stop timeout for the processes that save their data when they stop, by name.
@@ -78,6 +80,7 @@ func PartOfMember(v *state.View, c *state.Cluster, m *state.Member, set *state.S
 		p.Rules = policy.Of(v, k.Namespace, set.Limited)
 		p.Duty = dutyOf(v, p)
 		p.ShellIsUnknown = v.ShellIsUnknown(set)
+		p.GuardsEmptyStart = v.GuardsEmptyStart(set)
 		p.Trial = trialOf(v, set, m)
 		p.SaveTimeouts = saveTimeouts(v, p)
 	}

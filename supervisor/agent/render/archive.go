@@ -1,6 +1,10 @@
 package render
 
 import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
 	"slices"
 
 	"supd/raftstore/state"
@@ -66,6 +70,26 @@ func (r *Rendering) WithReadOnlyData(x keeper.Exec) keeper.Exec {
 		}
 	}
 	return x
+}
+
+// HasNoFiles reports whether the member's volumes hold nothing but directories, which supd itself creates for mounts. A directory that
+// supd may not read can have files.
+func (r *Rendering) HasNoFiles() (bool, error) {
+	errHasFile := errors.New("the directory has a file")
+	for _, dir := range r.dataDirs {
+		err := filepath.WalkDir(dir, func(_ string, entry fs.DirEntry, err error) error {
+			if err == nil && !entry.IsDir() {
+				return errHasFile
+			}
+			return err
+		})
+		if errors.Is(err, errHasFile) || errors.Is(err, fs.ErrPermission) {
+			return false, nil
+		} else if err != nil {
+			return false, fmt.Errorf("cannot search the member's volume for data: %w", err)
+		}
+	}
+	return true, nil
 }
 
 // withoutRepository returns x without the directory of the set's archive. Probes and replication commands must keep working

@@ -18,7 +18,6 @@ const (
 	reasonArchiveGap          = "ArchiveGap"
 	reasonArchiveDamaged      = "ArchiveDamaged"
 	reasonArchiveEarlierLoss  = "ArchiveEarlierLoss"
-	reasonArchiveNotRestored  = "ArchiveNotRestored"
 	reasonArchiveWarning      = "ArchiveWarning"
 	reasonArchiveInaccessible = "ArchiveInaccessible"
 )
@@ -58,6 +57,9 @@ func hasLostTimes(a *state.Archive) bool {
 
 // restore returns the status of the restore that fills the set or has filled it, or nil.
 func (d *diagnosis) restore() *spec.RestoreStatus {
+	if d.set.AwaitsRestore() {
+		return &spec.RestoreStatus{Awaited: true}
+	}
 	for _, m := range d.view.SetMembers(d.set.Meta.Namespace, d.set.Meta.Name) {
 		if d.view.IsRestoring(d.set, m) && d.set.Restored == nil {
 			return &spec.RestoreStatus{Progress: m.Seen.Message}
@@ -163,7 +165,6 @@ func (t *setTracer) addArchive() {
 	t.addNothingRecoverable()
 	t.addMissingPart()
 	t.addEarlierLoss()
-	t.addPredecessor()
 	t.addCheckWarning()
 	check, _ := t.View.Backup(t.set, spec.ArchiveCheck)
 	for _, m := range WithoutRepository(t.View, t.set) {
@@ -283,6 +284,8 @@ func (t *setTracer) describeInaccessible(p *problem, m *state.Member) {
 func (t *setTracer) describeRestore(p *problem, ms memberState) {
 	atRestoreStep := t.set.Spec.Restore != nil && ms.member.Seen.Log == spec.InitProcess(spec.RestoreStep)
 	switch {
+	case t.set.AwaitsRestore() && ms.member.Seen.Log == spec.InitProcess(spec.RestoreStep):
+		t.describeEmptyStart(p)
 	case !atRestoreStep:
 	case ms.reason == spec.ReasonInitFailed && t.set.HasServed():
 		t.describeLostData(p)
@@ -294,6 +297,14 @@ func (t *setTracer) describeRestore(p *problem, ms memberState) {
 		p.verb = verb{"is being restored from the archive", "are being restored from the archive"}
 		p.Next = "the member starts when the restore is complete. A restore has no time limit, and its log shows the progress"
 	}
+}
+
+// describeEmptyStart rewords the entry of a member that does not create a database beside its archive.
+func (t *setTracer) describeEmptyStart(p *problem) {
+	p.verb = verb{"does not start empty beside its archive", "do not start empty beside their archive"}
+	p.Next = "restore the archive. If the repository cannot be read, fix that first: supd keeps trying, and starts the set if it finds no backup. " +
+		"To start with an empty database instead, run: " + t.command("restore "+t.ref.Name+" --abandon")
+	p.offer(t.command("restore " + t.ref.Name + " --wait"))
 }
 
 // describeLostData rewords the entry of a restored set whose restore step no longer finds its data.

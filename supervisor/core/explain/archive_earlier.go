@@ -46,26 +46,3 @@ func (t *setTracer) addEarlierLoss() {
 		p.offer(t.command("archive list " + t.ref.Name))
 	})
 }
-
-// addPredecessor lists a new set that has started empty, although its archive has the data of an earlier set of that name.
-func (t *setTracer) addPredecessor() {
-	name, lineage, created := t.ref.Name, t.set.Archive.Predecessor, t.set.Meta.CreatedAt
-	if lineage == "" || !t.set.IsNewAndUnrestored(t.Known.Now) {
-		return
-	}
-	for vol := range t.View.SetVolumes(t.ref.Namespace, name) {
-		if vol.CreatedAt.Before(*created) && slices.Contains(t.View.MemberVolumes(t.ref.Namespace, name, vol.Ordinal), vol) {
-			return // the set has kept the earlier one's data
-		}
-	}
-
-	t.entry(t.ref, reasonArchiveNotRestored, func(p *problem) {
-		p.Severity = api.SeverityWarning
-		p.Title = name + " has started with a new database, but its archive has earlier backups"
-		p.Since = created
-		p.Message = "an earlier set of that name has left backups in lineage " + lineage + ", and " + name + " was not restored from them"
-		p.Next = "if you need that data, stop the applications and restore it. supd does not delete those backups. " +
-			"This warning ends at " + FormatTime(created.Add(state.PredecessorNotice))
-		p.offer(t.command("restore " + name + " --as " + name + "-restored --lineage " + lineage + " --wait"))
-	})
-}

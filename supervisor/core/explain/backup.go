@@ -63,6 +63,9 @@ func (d *diagnosis) backupState(b state.Backup) backupState {
 	case b.Awaits == "" && d.facts.Now.After(b.OverdueAt()):
 		out.Reason, out.since = spec.ReasonBackupOverdue, b.Scheduled()
 		out.Message = fmt.Sprintf("backup %s was due at %s and %s", b.Name, FormatTime(b.Scheduled()), history)
+	case b.LastSuccess == nil && b.AwaitsRequest:
+		out.Reason, out.since = spec.ReasonBackupPending, b.DefinedAt
+		out.Message = "backup " + b.Name + " has not run yet, because " + b.WhyHeld(d.set)
 	case b.LastSuccess == nil && b.Awaits != "":
 		out.Reason, out.since = spec.ReasonBackupPending, b.DefinedAt
 		out.Message = "backup " + b.Name + " has not run yet, because " + b.Awaits

@@ -358,3 +358,97 @@ func TestARequestKeepsABackupOnThePinnedMember(t *testing.T) {
 	b.do(request)
 	b.startsBackupOn(1)
 }
+
+func TestABackupWaitsForAUserOnDataThatHasReplacedEarlierData(t *testing.T) {
+	t.Parallel()
+	noBackup := func(*spec.StatefulSetSpec) {}
+	apply := func(b *fixture, change func(*spec.StatefulSetSpec)) {
+		b.mustSet(1, "a", change)
+		b.converge()
+	}
+	remove := func(b *fixture) {
+		b.do(&state.DeleteSet{Namespace: "default", Name: "web", Retention: state.Retention{Keep: spec.Duration(time.Hour), Bytes: 1}})
+		b.converge()
+	}
+	removeWithVolume := func(b *fixture) {
+		remove(b)
+		b.release("data-web-0")
+	}
+
+	for name, c := range map[string]struct {
+		change func(*fixture)
+		isHeld bool
+	}{
+		"the set is recreated after a release": {func(b *fixture) {
+			removeWithVolume(b)
+			apply(b, withBackup(""))
+		}, true},
+		"the recreated set gets its backup later": {func(b *fixture) {
+			removeWithVolume(b)
+			apply(b, noBackup)
+			apply(b, withBackup(""))
+		}, true},
+		"the empty set is recreated again with its volume": {func(b *fixture) {
+			removeWithVolume(b)
+			apply(b, withBackup(""))
+			remove(b)
+			apply(b, withBackup(""))
+		}, true},
+		"the held backup is removed and added again": {func(b *fixture) {
+			b.lose(b.member(0).Node)
+			b.do(&state.AbandonVolume{Namespace: "default", Name: "data-web-0"})
+			b.converge()
+			apply(b, noBackup)
+			apply(b, withBackup(""))
+		}, true},
+		"the volume is renamed": {func(b *fixture) {
+			apply(b, func(s *spec.StatefulSetSpec) {
+				withBackup("")(s)
+				s.Volumes = []spec.VolumeSpec{{Name: "other"}}
+			})
+		}, true},
+		"the set is recreated with its volume": {func(b *fixture) {
+			remove(b)
+			apply(b, withBackup(""))
+		}, false},
+		"the set gets a second volume": {func(b *fixture) {
+			apply(b, func(s *spec.StatefulSetSpec) {
+				withBackup("")(s)
+				s.Volumes = append(s.Volumes, spec.VolumeSpec{Name: "other"})
+			})
+		}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := newFixture(t, "n1", "n2", "n3")
+			b.running(1)
+			b.mustSet(1, "a", withBackup(""))
+			b.startsBackupOn(0)
+			b.endBackup("")
+
+			c.change(b)
+			b.now = b.now.Add(25 * time.Hour)
+			b.settle()
+			if got := b.backup(); (got.Running == nil && got.Failures == 0) != c.isHeld {
+				t.Fatalf("got the backup %+v, want held = %t", got, c.isHeld)
+			}
+			if !c.isHeld {
+				return
+			}
+
+			if problems := fmt.Sprint(b.problems()); !strings.Contains(problems, "When the data is back, run: supctl backup web nightly") {
+				t.Errorf("got the problems %s, want one that says how to resume the backup", problems)
+			}
+			b.do(&state.RequestBackup{Namespace: "default", Set: "web", Name: "nightly"})
+			b.startsBackupOn(0)
+			b.endBackup("")
+
+			// The request has ended the hold for later sets too.
+			remove(b)
+			apply(b, withBackup(""))
+			if got := b.backup(); got.Running == nil {
+				t.Errorf("got the backup %+v after the set was recreated with its volume, want a run", got)
+			}
+		})
+	}
+}

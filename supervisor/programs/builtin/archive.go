@@ -1,6 +1,7 @@
 package builtin
 
 import (
+	"maps"
 	"strings"
 
 	"supd/supervisor/spec"
@@ -44,6 +45,26 @@ func (b *BuiltIn) archive() *spec.ProgramArchive {
 		Continuous: db.archivesContinuously,
 		Scripts:    scripts,
 	}
+}
+
+// ArchiveSearchCommand returns the command that fails if a process has no database, although its archive has backups. It returns nil
+// unless the process runs the unedited scripts of a built-in Program, because other scripts may lack the command. A revision does not
+// list it, so that sets from older releases get it too.
+func ArchiveSearchCommand(proc spec.Process) []string {
+	scripts := scriptsOf(proc)
+	maps.Copy(scripts, replacementsOf(scripts))
+
+	for _, current := range currentScripts() {
+		if current[archiveCommand] != "" && scripts[archiveCommand] == current[archiveCommand] {
+			return []string{spec.ScriptDir + "/" + archiveCommand, "search"}
+		}
+	}
+	return nil
+}
+
+// KeepsDataInVolumes reports whether the data of a database can be nowhere but in its volumes.
+func KeepsDataInVolumes(proc spec.Process) bool {
+	return !IsDisposable(proc.Exec) && spec.WritableHostPath(proc.Exec) == ""
 }
 
 // bucketProblems warns of a bucket whose name the distributions' pgBackRest refuses.

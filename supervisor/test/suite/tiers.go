@@ -61,6 +61,7 @@ var essential = stage{jobs: 2, patterns: []string{
 	"TestLabServices/frozen_holder",
 	"TestLongArchives/archive/postgres_failover",
 	"TestLongArchives/archive/postgres_damage",
+	"TestLongArchives/archive/empty_start",
 	"TestLongArchives/archive/restore_command",
 	"TestLongArchives/archive/restore_unfinished",
 	"TestLongReleasedArchives",

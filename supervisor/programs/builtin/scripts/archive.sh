@@ -5,6 +5,7 @@
 #   base, check              the commands of those names
 #   test_restore DIR         restores the latest backup into a temporary directory, and checks it
 #   has_data                 succeeds if the volume has a database, after it has completed a restore that was interrupted
+#   search_repository        fails if the repository of the archive block has backups, or cannot be read
 #   restore_data             restores what the restore block selects
 
 archive_callbacks='' # commands that the server or supd-db runs
@@ -20,11 +21,14 @@ restore() {
   restore_data
 }
 
-# archive COMMAND ARG... runs one of the five commands, or a callback.
+# search precedes the start of a member whose volumes may be empty.
+search() { has_data || search_repository; }
+
+# archive COMMAND ARG... runs one of the six commands, or a callback.
 archive() {
   local storage=/opt/supd-program/test
   [ "$1" != list ] || exec "$supd_db" archive list
-  has "base|check|test|restore${archive_callbacks:+|$archive_callbacks}" "$1" || die "usage: program-archive base|check|test|restore|list"
+  has "base|check|test|restore|search${archive_callbacks:+|$archive_callbacks}" "$1" || die "usage: program-archive base|check|test|restore|search|list"
   prepare_archive "$@"
 
   if has 'base|check|test' "$1"; then

@@ -9,7 +9,7 @@ part_bytes=$((8 << 20))
 
 prepare_archive() {
   local directories=()
-  if [ "$1" = restore ]; then
+  if has 'restore|search' "$1"; then
     options
     read_settings
     data=$(setting datadir) data=${data%/}

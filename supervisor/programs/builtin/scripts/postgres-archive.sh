@@ -14,6 +14,7 @@ prepare_archive() {
 
 base() { exec "$supd_db" postgres base; }
 check() { exec "$supd_db" postgres check; }
+search_repository() { exec "$supd_db" postgres search; }
 
 test_restore() {
   dir=$(tools)

@@ -27,13 +27,10 @@ check() {
 }
 
 test_restore() { exec "$supd_db" rclone test "$0" "$1"; }
+search_repository() { exec "$supd_db" rclone search; }
 
 # restore_backup DIR fills an empty directory as the restore block says.
-restore_backup() {
-  local warning
-  warning=$("$supd_db" rclone restore "$0" "$1") || exit
-  [ -z "$warning" ] || warn "$warning"
-}
+restore_backup() { "$supd_db" rclone restore "$0" "$1" || exit; }
 
 # step NAME WORK DIR KEY=VALUE... is the callback of supd-db.
 step() {

@@ -43,8 +43,6 @@ type Run struct {
 	Expired []string
 	// Ended lists the earlier lineages that a check examines.
 	Ended []string
-	// New is true on the first day of a set that was not restored.
-	New bool
 	// Suspect is true while the restore test fails, and with Full.
 	Suspect bool
 	// Full is true if a user has requested a full backup.
@@ -67,7 +65,6 @@ func (c *Call) Run() (Run, error) {
 		Keep:      time.Duration(seconds) * time.Second,
 		Expired:   strings.Fields(c.Env.Get("SUP_ARCHIVE_EXPIRED")),
 		Ended:     strings.Fields(c.Env.Get("SUP_ARCHIVE_ENDED")),
-		New:       c.Env.Get("SUP_ARCHIVE_NEW") == "true",
 		Suspect:   c.Env.Get("SUP_ARCHIVE_SUSPECT") == "true",
 		Full:      c.Env.Get("SUP_ARCHIVE_FULL") == "true",
 		Requested: c.Env.Get("SUP_ARCHIVE_REQUESTED") == "true",

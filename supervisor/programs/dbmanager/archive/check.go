@@ -5,10 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
-	"supd/supervisor/programs/dbmanager/catalog"
 	"supd/supervisor/spec"
 )
 
@@ -25,7 +23,6 @@ var ErrContinues = errors.New("the examination is not complete")
 
 // Checked is what a check has found in the lineage that its set writes.
 type Checked struct {
-	Database string
 	Contents spec.ArchiveContents
 	Report   Report
 }
@@ -35,11 +32,7 @@ func (c *Call) FinishCheck(ctx context.Context, repo Repository, run Run, own Ch
 	ctx, cancel := context.WithTimeout(ctx, othersLimit)
 	defer cancel()
 
-	var searchErr error
-	if run.New {
-		own.Report.Predecessor, searchErr = findPredecessor(ctx, repo, run.Lineage, own.Database)
-	}
-	if err := cmp.Or(c.examineEnded(ctx, repo, run.Ended), searchErr); err != nil {
+	if err := c.examineEnded(ctx, repo, run.Ended); err != nil {
 		c.Say("%v", err)
 		own.Contents.Warning = cmp.Or(own.Contents.Warning, err.Error())
 	}
@@ -78,27 +71,4 @@ func summary(contents spec.ArchiveContents) spec.ArchiveContents {
 		warning = cmp.Or(warning, "the repository has no backup in that lineage")
 	}
 	return spec.ArchiveContents{Windows: contents.Windows[max(0, len(contents.Windows)-spec.MaxArchiveWindows):], Warning: warning}
-}
-
-// findPredecessor returns the latest lineage of another set that has backups, unless those are of the same database.
-func findPredecessor(ctx context.Context, repo Repository, own, database string) (string, error) {
-	ids, err := LineageIDs(ctx, repo)
-	if err != nil {
-		return "", fmt.Errorf("cannot look for the backups of an earlier set: %w", err)
-	}
-
-	for _, id := range slices.Backward(ids) {
-		if catalog.IsSameSet(id, own) {
-			continue
-		}
-		switch record, err := repo.Summarize(ctx, id); {
-		case err != nil:
-			return "", fmt.Errorf("an earlier set of this name has left lineage %s, which cannot be read: %w", id, err)
-		case record.Database == database:
-			return "", nil
-		case !record.Until.IsZero():
-			return id, nil
-		}
-	}
-	return "", nil
 }

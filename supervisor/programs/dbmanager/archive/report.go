@@ -28,8 +28,6 @@ type Report struct {
 	Needs Need
 	// Damaged names the backup or log file that a restore test could not read.
 	Damaged string
-	// Predecessor is the latest lineage in which an earlier set of this name has archived another database.
-	Predecessor string
 }
 
 // Tell prints the report for supd, which uses the last one.
@@ -43,9 +41,6 @@ func (c *Call) Tell(r Report) {
 	}
 	if r.Damaged != "" {
 		words = append(words, "damaged="+r.Damaged)
-	}
-	if r.Predecessor != "" {
-		words = append(words, "predecessor="+r.Predecessor)
 	}
 	fmt.Fprintln(c.Stdout, "supd-archive:", strings.Join(words, " "))
 }
@@ -101,8 +96,12 @@ func (c *Call) Finish(err error) int {
 	if status, silent := errors.AsType[ExitStatus](err); silent {
 		return int(status)
 	}
-	fmt.Fprintln(c.Stderr, "supd-problem:", strings.ReplaceAll(err.Error(), "\n", ". "))
+	c.tellProblem(err)
 	return 1
+}
+
+func (c *Call) tellProblem(err error) {
+	fmt.Fprintln(c.Stderr, "supd-problem:", strings.ReplaceAll(err.Error(), "\n", ". "))
 }
 
 func formatTime(t time.Time) string { return t.UTC().Format(spec.RestoreTimeLayout) }

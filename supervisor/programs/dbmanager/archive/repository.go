@@ -129,13 +129,16 @@ func (c *Call) RestoreTime() (target time.Time, err error) {
 	return target, nil
 }
 
+// RestoreLineage returns the lineage that the restore block names, or "".
+func (c *Call) RestoreLineage() string { return c.Env.Get("PROGRAM_RESTORE_LINEAGE") }
+
 // ChooseLineage returns the lineage that the restore block selects.
 func (c *Call) ChooseLineage(all []catalog.Lineage) (catalog.Lineage, error) {
 	target, err := c.RestoreTime()
 	if err != nil {
 		return catalog.Lineage{}, err
 	}
-	return catalog.ChooseLineage(all, c.Env.Get("PROGRAM_RESTORE_LINEAGE"), target)
+	return catalog.ChooseLineage(all, c.RestoreLineage(), target)
 }
 
 // ExpireLineages deletes the set's earlier lineages that ended before the retention period.

@@ -19,6 +19,7 @@ import (
 	"github.com/aws/smithy-go"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
+	"supd/supervisor/programs/dbmanager/archive"
 	"supd/supervisor/sys/retry"
 )
 
@@ -122,7 +123,7 @@ func (c *Client) explain(err error) error {
 	}
 	switch isListing := strings.HasPrefix(operation.OperationName, "List"); {
 	case a.code == "NoSuchBucket":
-		return fmt.Errorf("the bucket %s does not exist. Create it", c.location.Bucket)
+		return fmt.Errorf("the bucket %s %w. Create it", c.location.Bucket, archive.ErrNoBucket)
 	case a.status == http.StatusNotFound && isListing:
 		return fmt.Errorf("S3 has answered with %s for the bucket at %s. Check that the key endpoint of the secret does not include the bucket", complaint, a.path)
 	case a.status == http.StatusNotFound:

@@ -81,7 +81,7 @@ func Check(ctx context.Context, call *archive.Call) error {
 		check.Repair = fmt.Sprintf("only version %s can restore the newest backup, but the server now runs %s", saved, running)
 	}
 
-	own := archive.Checked{Database: l.database, Contents: check.Contents, Report: archive.Report{Window: check.Window, Gaps: check.Gaps}}
+	own := archive.Checked{Contents: check.Contents, Report: archive.Report{Window: check.Window, Gaps: check.Gaps}}
 	if check.Repair != "" {
 		own.Report.Needs = archive.NeedsBase
 	}

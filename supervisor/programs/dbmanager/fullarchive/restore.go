@@ -12,10 +12,13 @@ import (
 	"supd/supervisor/programs/dbmanager/archive"
 	"supd/supervisor/programs/dbmanager/catalog"
 	"supd/supervisor/programs/dbmanager/space"
+	"supd/supervisor/sys/xslices"
 )
 
-// Restore is the command that fills a directory as the restore block says. If it had to fall back to an older backup, it
-// prints a warning for the member's status on standard output.
+// Search is archive.Search for this kind of repository.
+func Search(ctx context.Context, call *archive.Call) error { return archive.Search(ctx, call, Open) }
+
+// Restore is the command that fills a directory as the restore block says.
 func Restore(ctx context.Context, call *archive.Call) error {
 	if err := call.NeedArgs("SCRIPT", "DIRECTORY"); err != nil {
 		return err
@@ -33,7 +36,7 @@ func Restore(ctx context.Context, call *archive.Call) error {
 	if target.After(now) { // this node's clock is behind, and must not make the backups look misdated
 		now = target
 	}
-	l, err := remote.chooseLineage(ctx, now)
+	l, err := remote.chooseLineage(ctx, target, now)
 	if err != nil {
 		return err
 	}
@@ -42,14 +45,14 @@ func Restore(ctx context.Context, call *archive.Call) error {
 	monitor := &space.Monitor{Work: "the restore", Node: call.Node(), Record: filepath.Join(filepath.Dir(dir), space.RecordFile)}
 	return withScript(call, call.Args[0], filepath.Join(call.RunDir, "restore"), func(s script) error {
 		work := func(ctx context.Context) error {
-			return l.restoreFirstIntact(ctx, s, l.snapshots.Candidates(target), dir, monitor)
+			return l.restoreTo(ctx, s, target, dir, monitor)
 		}
 		return monitor.Run(ctx, work, func() error { return os.RemoveAll(dir) })
 	})
 }
 
 // chooseLineage also considers the backups that have ended since a lineage's last check, because a listing shows them.
-func (r *Remote) chooseLineage(ctx context.Context, now time.Time) (*lineage, error) {
+func (r *Remote) chooseLineage(ctx context.Context, target, now time.Time) (*lineage, error) {
 	all, err := r.call.Lineages(ctx, r)
 	if err != nil {
 		return nil, err
@@ -68,50 +71,41 @@ func (r *Remote) chooseLineage(ctx context.Context, now time.Time) (*lineage, er
 		listed[l.ID] = found
 		all[i].Record, all[i].Unreadable = found.summarize(ctx)
 	}
-	chosen, err := r.call.ChooseLineage(all)
+	chosen, err := catalog.ChooseSnapshotLineage(all, r.call.RestoreLineage(), target)
 	return listed[chosen.ID], err
 }
 
-func (l *lineage) restoreFirstIntact(ctx context.Context, s script, candidates []*catalog.Snapshot, dir string, monitor *space.Monitor) error {
-	var skipped *damage
-	for _, snapshot := range candidates {
-		_, err := l.restore(ctx, s, snapshot, dir, monitor)
-		if err == nil {
-			l.reportRestored(snapshot, skipped)
-			return nil
-		}
-
-		// Older data is never the answer to a problem of this node.
-		found, isDamage := errors.AsType[*damage](err)
-		if !isDamage {
-			return err
-		}
-		if !found.certain && !snapshot.Corrupt() {
-			return fmt.Errorf("%w. To restore an earlier one, put an earlier time into the restore block", err)
-		}
-		s.call.Say("%v", found)
-		skipped = cmp.Or(skipped, found)
-	}
-
-	if skipped == nil {
+// restoreTo restores the backup that a time selects. If that backup is damaged, the restore fails. An earlier one would lack changes
+// that the user has asked for, and clients would write to it before anyone noticed, so the user must choose it by its time.
+func (l *lineage) restoreTo(ctx context.Context, s script, target time.Time, dir string, monitor *space.Monitor) error {
+	candidates := l.snapshots.Candidates(target)
+	if len(candidates) == 0 {
 		return fmt.Errorf("lineage %s no longer has a backup from before that time. Choose a later time", l.ID)
 	}
-	return fmt.Errorf("%w. Lineage %s has no earlier backup that is intact", skipped, l.ID)
-}
 
-func (l *lineage) reportRestored(snapshot *catalog.Snapshot, skipped *damage) {
+	snapshot := candidates[0]
+	_, err := l.restore(ctx, s, snapshot, dir, monitor)
+	if _, isDamage := errors.AsType[*damage](err); isDamage {
+		return fmt.Errorf("%w. %s", err, l.offerEarlier(candidates[1:]))
+	} else if err != nil {
+		return err
+	}
+
 	when := catalog.Readable(snapshot.End)
 	if snapshot.Misdated {
 		when = "a time before " + catalog.Readable(l.snapshots.TimeOf(snapshot))
 	}
-	result := fmt.Sprintf("the data is that of %s, from backup %s of lineage %s", when, snapshot.ID(), l.ID)
+	s.call.Restored("the data is that of %s, from backup %s of lineage %s", when, snapshot.ID(), l.ID)
+	return nil
+}
 
-	call := l.remote.call
-	if skipped != nil {
-		result = fmt.Sprintf("the restore fell back to an older backup, so the data is that of %s (backup %s of lineage %s): %v", when, snapshot.ID(), l.ID, skipped)
-		fmt.Fprintln(call.Stdout, result)
+// offerEarlier returns a sentence that says how to restore the first of these backups that seems intact.
+func (l *lineage) offerEarlier(earlier []*catalog.Snapshot) string {
+	snapshot, found := xslices.Find(earlier, func(s *catalog.Snapshot) bool { return s.Problem() == "" && !s.Misdated })
+	if !found {
+		return "Lineage " + l.ID + " has no earlier backup that is intact"
 	}
-	call.Restored("%s", result)
+	return "To restore older data instead, pass --time " + catalog.Readable(snapshot.End) + " to supctl restore, or put that time into the restore block"
 }
 
 // restore turns one backup into a database in dir, for a restore and for its test.

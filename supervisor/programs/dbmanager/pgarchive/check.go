@@ -81,7 +81,7 @@ func (p *primary) check(ctx context.Context) error {
 }
 
 func (p *primary) report(ctx context.Context, result catalog.Assessment) error {
-	own := archive.Checked{Database: p.database, Contents: result.Contents, Report: archive.Report{Window: result.Window, Gaps: result.Gaps}}
+	own := archive.Checked{Contents: result.Contents, Report: archive.Report{Window: result.Window, Gaps: result.Gaps}}
 	if result.NeedsBase {
 		own.Report.Needs = archive.NeedsBase
 	}

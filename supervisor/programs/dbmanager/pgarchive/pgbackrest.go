@@ -150,6 +150,9 @@ func (r *Repository) run(ctx context.Context, q request) error {
 	case ctx.Err() != nil:
 		return errors.New("pgBackRest was interrupted")
 	case exited:
+		if strings.Contains(messages.String(), "NoSuchBucket") {
+			return fmt.Errorf("the bucket %s %w. Create it", r.location.Bucket, archive.ErrNoBucket)
+		}
 		status := innerStatus(exit.ExitCode(), messages.String())
 		return &toolError{status: status, problem: r.explain(status, messages.String())}
 	default:
@@ -232,8 +235,6 @@ func (r *Repository) explain(status int, output string) string {
 	}
 
 	switch {
-	case mentions("NoSuchBucket"):
-		return "the bucket " + r.location.Bucket + " does not exist. Create it"
 	case mentions("failed with 403", "failed with 401"):
 		return "S3 has refused access. Check the keys access-key, secret-key and region of the secret"
 	case mentions("certificate", "unable to find hostname"):

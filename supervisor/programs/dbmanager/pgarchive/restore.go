@@ -20,6 +20,9 @@ import (
 	"supd/supervisor/spec"
 )
 
+// Search is archive.Search for this kind of repository.
+func Search(ctx context.Context, call *archive.Call) error { return archive.Search(ctx, call, Open) }
+
 // Choose is the command that prints the lineage that the restore block selects, and its version of PostgreSQL.
 func Choose(ctx context.Context, call *archive.Call) error {
 	repo, err := Open(call, archive.ForRestore)
