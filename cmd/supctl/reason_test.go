@@ -24,7 +24,7 @@ var changes = []string{
 	"auth create ann --role viewer", "auth revoke ann", "cluster prometheus DIR", "cluster restrict", "cluster unrestrict",
 	"stop web-1 --wait=false", "start web-1 --wait=false", "label sts web tier=front", "rollout restart sts/db", "edit web !",
 	"cordon node-1", "drain node-1 --wait=false", "uncordon node-1",
-	"apply -f FILE", "scale kv --replicas 3", "restart web", "rollout pause db", "rollout resume db", "rollout undo db", "delete sts kv", "undelete kv",
+	"apply -f FILE", "scale kv --replicas 3", "restart web", "rollout pause db", "rollout resume db", "rollout undo db --confirm db", "delete sts kv", "undelete kv",
 	"volume release data-web-2", "volume undo-release data-web-2",
 	"cluster address-pool 198.18.0.0/24", "node cordon node-1", "node uncordon node-1", "node drain node-2", "node label node-1 disk=fast",
 	"secret create db --generate a", "secret update db --generate b", "secret delete db", "create secret generic db --from-literal a=b",
