@@ -109,7 +109,7 @@ var imports = map[string]string{
 
 	"programs/builtin":               "spec",
 	"programs/dbmanager":             "programs/dbmanager/archive programs/dbmanager/listing programs/dbmanager/manager programs/dbmanager/mariadb programs/dbmanager/pgarchive programs/dbmanager/postgres programs/dbmanager/fullarchive programs/dbmanager/redis programs/dbmanager/series programs/dbmanager/settings programs/dbmanager/space",
-	"programs/dbmanager/archive":     "programs/dbmanager/catalog programs/dbmanager/manager spec",
+	"programs/dbmanager/archive":     "programs/dbmanager/catalog programs/dbmanager/manager programs/dbmanager/wire spec",
 	"programs/dbmanager/bucket":      "programs/dbmanager/archive programs/dbmanager/catalog",
 	"programs/dbmanager/crypt":       "",
 	"programs/dbmanager/catalog":     "spec",

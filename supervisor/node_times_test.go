@@ -23,7 +23,7 @@ var readsNodeTimes = map[string]string{
 	"only store it":                              "endEpoch keepPrevious strayVolume foundVolume observeVolume",
 	"only put it into a message":                 "LastUse foundMessage observationEvents describeLastExit",
 	"compare it with another from the same node": "latestExit diedAgain",
-	"only check whether it is set":               "noteFilled",
+	"only check whether it is set":               "hasDatabase",
 	"read a BackupRun":                           "Deadline",
 }
 

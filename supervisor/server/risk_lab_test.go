@@ -177,6 +177,10 @@ func withVariable(name, value string) func(*spec.StatefulSetSpec) {
 	}
 }
 
+func withFirstOrdinal(start int) func(*spec.StatefulSetSpec) {
+	return func(s *spec.StatefulSetSpec) { s.Ordinals = &spec.Ordinals{Start: start} }
+}
+
 func withImages(mode string) func(*spec.StatefulSetSpec) {
 	return func(s *spec.StatefulSetSpec) { s.ImageMode = mode }
 }

@@ -71,6 +71,31 @@ var riskCases = append([]riskCase{
 		l.must(l.applySet(serverSet("mariadb", "/var/lib/mysql")))
 		return l.applySet(serverSet("mariadb", "/var/lib")), func() { l.must(l.applySet(serverSet("mariadb", "/var/lib/mysql"))) }
 	}},
+	{"a new volume is mounted on pg_wal", api.RiskDataHidden, "the new mount at /var/lib/postgresql/data/pg_wal", func(l riskLab) (riskRequest, func()) {
+		l.must(l.applySet(postgresSet()))
+		withWAL := func(at string) riskRequest {
+			return l.applySet(postgresSet(), func(s *spec.StatefulSetSpec) {
+				s.Volumes = append(s.Volumes, spec.VolumeSpec{Name: "wal", MountPath: at})
+			})
+		}
+		return withWAL("/var/lib/postgresql/data/pg_wal"), func() { l.must(withWAL("/srv/wal")) }
+	}},
+	{"a new volume is mounted on one of MariaDB's databases", api.RiskDataHidden, "the new mount at /var/lib/mysql/app", func(l riskLab) (riskRequest, func()) {
+		set := serverSet("mariadb", "/var/lib/mysql")
+		l.must(l.applySet(set))
+		withApp := func(at string) riskRequest {
+			return l.applySet(set, withVolumes("data", "app"), withMounts(set.Spec.Processes[0].Mounts[0], spec.Mount{Volume: "app", MountPath: at}))
+		}
+		return withApp("/var/lib/mysql/app"), func() { l.must(withApp("/var/lib/mysql-app")) }
+	}},
+	{"the first ordinal passes all members", api.RiskDataHidden, "no member would have the data in data-web-0, data-web-1", func(l riskLab) (riskRequest, func()) {
+		l.must(l.applySet(plainSet()))
+		return l.applySet(plainSet(), withFirstOrdinal(2)), func() { l.must(l.applySet(plainSet(), withFirstOrdinal(1))) }
+	}},
+	{"a deleted database is created with another first ordinal", api.RiskDataHidden, "data-web-0", func(l riskLab) (riskRequest, func()) {
+		l.must(l.applySet(postgresSet()), l.delete(client.StatefulSets, "web"))
+		return l.applySet(postgresSet(), withFirstOrdinal(1)), func() { l.must(l.applySet(postgresSet())) }
+	}},
 	{"an own program's mount gets a subPath", api.RiskDataHidden, "would find the directory app of volume data", func(l riskLab) (riskRequest, func()) {
 		whole := spec.Mount{Volume: "data", MountPath: "/srv/app"}
 		l.must(l.applySet(plainSet(), withMounts(whole)))
@@ -153,7 +178,7 @@ var riskCases = append([]riskCase{
 	}},
 	{"an encrypted archive loses its secret", api.RiskPassphraseDiffers, "passphrase of secret arch", func(l riskLab) (riskRequest, func()) {
 		l.runArchivedSet()
-		return l.applySet(archivedSet(), withArchive("/srv/backups", "")), l.rotatePassphrase
+		return l.applySet(archivedSet(), withArchive("/srv/backups/", "")), l.rotatePassphrase
 	}},
 
 	{"a new archive's secret has the key passphrase.txt", api.RiskPassphraseMisspelled, "ignores the key passphrase.txt", func(l riskLab) (riskRequest, func()) {

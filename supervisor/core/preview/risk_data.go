@@ -49,11 +49,15 @@ func dataRisks(before, after *state.View, set *state.Set) []api.Risk {
 func directoriesOf(v *state.View, ns, name string) map[string][]string {
 	directories := map[string][]string{}
 	for vol := range v.SetVolumes(ns, name) {
-		if vol.Made && vol.Current() && vol.Phase != spec.VolumeReleasing {
+		if mayHoldData(vol) {
 			directories[vol.Template] = append(directories[vol.Template], vol.Name())
 		}
 	}
 	return directories
+}
+
+func mayHoldData(vol *state.Volume) bool {
+	return vol.Made && vol.Current() && vol.Phase != spec.VolumeReleasing
 }
 
 // revertsFailedRevision reports whether the change leaves a revision that has worked on no member, and shows all the data of
@@ -83,7 +87,7 @@ func (c relayout) hiddenData() []api.Risk {
 	if len(c.data) == 0 {
 		return nil
 	}
-	return slices.Concat(c.droppedVolumes(), c.changedImageMode(), c.changedDirectories())
+	return slices.Concat(c.droppedVolumes(), c.shiftedOrdinals(), c.changedImageMode(), c.changedDirectories())
 }
 
 // droppedVolumes covers both a removal and a new name, which differ only in whether an empty volume takes the place.
@@ -97,6 +101,35 @@ func (c relayout) droppedVolumes() (risks []api.Risk) {
 		}
 	}
 	return risks
+}
+
+// shiftedOrdinals covers a new first ordinal that leaves no member with its data. Members that replicate or join get the data from
+// the earlier ones.
+func (c relayout) shiftedOrdinals() []api.Risk {
+	handsOverData := c.to.template.Replication() != nil || c.to.template.Hooked(spec.HookOnJoin)
+	if c.from.definition == nil || handsOverData {
+		return nil
+	}
+
+	// A set without members counts as having one, because a later scale-up would otherwise pass unchecked.
+	was, is := &state.Set{Spec: *c.from.definition}, &state.Set{Spec: *c.to.definition}
+	has := func(s *state.Set, ordinal int) bool { return s.Wants(ordinal) || ordinal == s.Start() }
+	var left []string
+	for vol := range c.before.SetVolumes(c.set.Meta.Namespace, c.set.Meta.Name) {
+		switch {
+		case !mayHoldData(vol) || !has(was, vol.Ordinal):
+		case has(is, vol.Ordinal):
+			return nil
+		default:
+			left = append(left, vol.Name())
+		}
+	}
+	if len(left) == 0 || was.Start() == is.Start() {
+		return nil
+	}
+	return []api.Risk{c.risk(api.RiskDataHidden,
+		fmt.Sprintf("the ordinals would start at %d, so no member would have the data in %s", is.Start(), human.ShortList(left)),
+		fmt.Sprintf("Keep ordinals.start at %d", was.Start()))}
 }
 
 func definesVolume(definition *spec.StatefulSetSpec, name string) bool {

@@ -3,6 +3,7 @@ package preview
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -53,6 +54,8 @@ func (c relayout) changedDirectoriesOf(i, next int) (risks []api.Risk) {
 		risks = append(risks, c.risk(api.RiskDataHidden,
 			fmt.Sprintf("process %s has its database in %s, but would use %s instead", old.Name, describeDirectory(was), c.describeAfter(is)),
 			"Keep the data directory at "+was.MountPath+", and the mount that provides it"))
+	} else if isDecided {
+		risks = append(risks, c.mountsInDatabase(was, is, old, now)...)
 	}
 
 	for _, mount := range mountsOf(c.from.template, old) {
@@ -65,6 +68,31 @@ func (c relayout) changedDirectoriesOf(i, next int) (risks []api.Risk) {
 			risks = append(risks, c.risk(api.RiskDataHidden,
 				fmt.Sprintf("process %s has %s at %s, but would find %s there", old.Name, describeDirectory(mount), mount.MountPath, instead),
 				"Keep that mount, and add any other at a new path"))
+		}
+	}
+	return risks
+}
+
+// mountsInDatabase covers a new mount inside a server's data directory, which is at was before the change and at is afterward. A new
+// volume is empty, so it hides the database's files at that path, such as pg_wal.
+func (c relayout) mountsInDatabase(was, is spec.Mount, old, now spec.Process) (risks []api.Risk) {
+	inside := func(dir spec.Mount, t *spec.Template, p spec.Process) map[string]spec.Mount {
+		mounts := map[string]spec.Mount{}
+		for _, m := range mountsOf(t, p) {
+			below := builtin.PathInData(dir, m.MountPath)
+			if below != "" && (m.HostPath != "" || definesVolume(c.to.definition, m.Volume)) {
+				mounts[below] = m
+			}
+		}
+		return mounts
+	}
+
+	before, after := inside(was, c.from.template, old), inside(is, c.to.template, now)
+	for _, below := range slices.Sorted(maps.Keys(after)) {
+		if _, existed := before[below]; !existed {
+			risks = append(risks, c.risk(api.RiskDataHidden,
+				fmt.Sprintf("the new mount at %s is inside the database of process %s, and would hide the files that it has there", after[below].MountPath, old.Name),
+				"Mount it outside the data directory, and move the files with the database's own commands"))
 		}
 	}
 	return risks

@@ -2,6 +2,7 @@ package preview
 
 import (
 	"fmt"
+	"path"
 
 	"supd/raftstore/state"
 	"supd/supervisor/api"
@@ -74,7 +75,7 @@ func archiveRisks(before, after *state.View, set *state.Set, isSame SamePassphra
 	}
 
 	risks := misspelledRisks(after, set, set.Meta.Name)
-	continuesArchive := old != nil && old.HasBackups() && old.Spec.Archive.To == is.To
+	continuesArchive := old != nil && old.HasBackups() && path.Clean(old.Spec.Archive.To) == path.Clean(is.To)
 	isOnNodes := is.Secret != "" && after.Secret(ns, is.Secret) == nil // so its passphrase is unknown
 	if !continuesArchive || isOnNodes || !after.HasPassphrase(ns, old.Spec.Archive.Secret) {
 		return risks, nil

@@ -25,8 +25,8 @@ func serverIn(set *spec.StatefulSetSpec, index int) *process {
 	return nil
 }
 
-// versionedData matches the data directory of the postgres image from version 18 on.
-var versionedData = regexp.MustCompile(`^/var/lib/postgresql/\d+/docker$`)
+// versionedData matches the data directory of the postgres image from version 18 on, also at the start of a longer path.
+var versionedData = regexp.MustCompile(`^/var/lib/postgresql/\d+/docker\b`)
 
 // DataDirectory returns the directory in which the server of a process keeps its database, as a mount of its own. Its Volume is
 // "" if no mount holds it. isKnown is false if the definition does not show the directory.
@@ -38,8 +38,8 @@ func DataDirectory(set *spec.StatefulSetSpec, index int) (dir spec.Mount, isKnow
 
 	name := p.places[0].path
 	m, at := p.mountOf(name)
-	if at == "/var/lib/postgresql" && versionedData.MatchString(name) { // the Program finds a database in either layout
-		name = postgresData
+	if at == "/var/lib/postgresql" { // the Program finds a database in either layout
+		name = versionedData.ReplaceAllString(name, postgresData)
 	}
 	if at == "" && p.program.Data == postgresData && !p.sets("PGDATA") { // the tag or the image decides the default
 		return spec.Mount{}, false
@@ -47,6 +47,17 @@ func DataDirectory(set *spec.StatefulSetSpec, index int) (dir spec.Mount, isKnow
 
 	below := strings.TrimPrefix(name, at)
 	return spec.Mount{Volume: m.Volume, HostPath: m.HostPath, MountPath: printed(name), SubPath: path.Join(m.SubPath+m.SubPathExpr, below)}, true
+}
+
+// PathInData returns a path relative to a result of DataDirectory, or "" unless it lies below that directory.
+func PathInData(dir spec.Mount, name string) string {
+	if dir.MountPath == postgresData {
+		name = versionedData.ReplaceAllString(name, postgresData)
+	}
+	if below, isInside := strings.CutPrefix(path.Clean(name), dir.MountPath+"/"); isInside {
+		return below
+	}
+	return ""
 }
 
 // IsDisposable reports whether a process declares its data disposable.
