@@ -18,22 +18,27 @@ type ComparedFile int
 const (
 	AccessRuleFiles ComparedFile = iota
 	SystemSettingsFile
+	MainSettingsFile
+
+	comparedFileCount
 )
 
 // Contents describes what the files of this kind hold.
 func (f ComparedFile) Contents() string {
-	if f == AccessRuleFiles {
-		return "access rules in pg_hba.conf or pg_ident.conf"
-	}
-	return "settings from ALTER SYSTEM"
+	return [comparedFileCount]string{
+		AccessRuleFiles:    "access rules in pg_hba.conf or pg_ident.conf",
+		SystemSettingsFile: "settings from ALTER SYSTEM",
+		MainSettingsFile:   "settings in postgresql.conf",
+	}[f]
 }
 
 // Remedy says how a user makes the files of this kind equal on all members.
 func (f ComparedFile) Remedy() string {
-	if f == AccessRuleFiles {
-		return "declare the rules in the set's access, and undo the edits of these files. If you have edited declared rules, supctl reload restores them"
-	}
-	return "declare the values in the set's settings, which removes them from each member, or run ALTER SYSTEM RESET on each member"
+	return [comparedFileCount]string{
+		AccessRuleFiles:    "declare the rules in the set's access, and undo the edits of these files. If you have edited declared rules, supctl reload restores them",
+		SystemSettingsFile: "declare the values in the set's settings, which removes them from each member, or run ALTER SYSTEM RESET on each member",
+		MainSettingsFile:   "declare the values in the set's settings, and undo the edits of that file",
+	}[f]
 }
 
 // FileDigests returns the words of m's FilesNotice, or none if it has not reported one since its last start. A stopped member keeps them,
@@ -56,7 +61,12 @@ func (m *Member) sortsWorseThan(primary *Member) bool {
 // DiffersFrom reports whether m is known to serve clients differently than the present or last primary: it has other access rules or
 // settings, or it sorts text differently than the indexes do.
 func (m *Member) DiffersFrom(primary *Member) bool {
-	return m.sortsWorseThan(primary) || m.HasOtherFile(primary, AccessRuleFiles) || m.HasOtherFile(primary, SystemSettingsFile)
+	for kind := range comparedFileCount {
+		if m.HasOtherFile(primary, kind) {
+			return true
+		}
+	}
+	return m.sortsWorseThan(primary)
 }
 
 // HandoverLoss describes the harm that a planned change of primary is certain to do. It is zero if there is none.
@@ -113,7 +123,7 @@ func promotionLoss(m, primary *Member) HandoverLoss {
 		}
 	}
 
-	for _, kind := range []ComparedFile{AccessRuleFiles, SystemSettingsFile} {
+	for kind := range comparedFileCount {
 		if m.Revision == primary.Revision && m.HasOtherFile(primary, kind) {
 			return HandoverLoss{
 				What:    m.Name() + " has other " + kind.Contents() + " than the primary " + primary.Name() + ", whose own would stop applying",

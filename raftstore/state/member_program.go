@@ -35,8 +35,8 @@ type ProgramReport struct {
 // detail must not contain a figure that keeps changing.
 type NoticeList string
 
-// FilesNotice is not a condition. Its detail has a digest of a database's access rules, and one of the settings that SQL has
-// stored in that member alone. It matters only if it differs between members.
+// FilesNotice is not a condition. Its detail has a digest for each ComparedFile. It matters only if it differs
+// between members.
 const FilesNotice = "files"
 
 // LargestNotice exists while the disk of a database is filling up. Its detail names the largest part of the data directory.

@@ -11,6 +11,7 @@ import (
 var comparedFiles = [...]struct{ reason, query string }{
 	state.AccessRuleFiles:    {"AccessRulesDiffer", "SELECT type, database, user_name, address, auth_method FROM pg_hba_file_rules"},
 	state.SystemSettingsFile: {"SystemSettingsDiffer", `SELECT name, setting FROM pg_file_settings WHERE sourcefile ~ \$\$auto.conf\$\$`},
+	state.MainSettingsFile:   {"MainSettingsDiffer", `SELECT name, setting FROM pg_file_settings WHERE sourcefile = current_setting(\$\$data_directory\$\$) || \$\$/postgresql.conf\$\$`},
 }
 
 // drift is one kind of file in which replicas differ from their primary.

@@ -10,12 +10,13 @@ import (
 
 // differences has the ways in which a replica can differ from a primary that reports the files "a b".
 var differences = map[string]func(*database){
-	"access rules": func(db *database) { db.notices = state.FilesNotice + " c b\n" },
-	"ALTER SYSTEM": func(db *database) { db.notices = state.FilesNotice + " a c\n" },
-	"collations":   func(db *database) { db.warning = state.CollationWarning + "app" },
+	"access rules":    func(db *database) { db.notices = state.FilesNotice + " c b d\n" },
+	"ALTER SYSTEM":    func(db *database) { db.notices = state.FilesNotice + " a c d\n" },
+	"postgresql.conf": func(db *database) { db.notices = state.FilesNotice + " a b c\n" },
+	"collations":      func(db *database) { db.warning = state.CollationWarning + "app" },
 }
 
-func makeEqual(db *database) { db.notices, db.warning = state.FilesNotice+" a b\n", "" }
+func makeEqual(db *database) { db.notices, db.warning = state.FilesNotice+" a b d\n", "" }
 
 // eachDifference runs a check for each difference, on a set of three in which these replicas have it.
 func eachDifference(t *testing.T, ordinals []int, check func(*testing.T, *world)) {

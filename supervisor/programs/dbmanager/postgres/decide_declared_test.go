@@ -201,3 +201,13 @@ func TestFilesDigest(t *testing.T) {
 		}
 	}
 }
+
+func TestFilesDigestCoversTheMainSettings(t *testing.T) {
+	digest := func(main string) string { return strings.Fields(filesDigest(memberFiles{main: main}, nil))[2] }
+	const usual = "timezone = 'UTC'\n"
+	for text, differs := range map[string]bool{usual + "timezone = 'Europe/Berlin'\n": true, "": true, "# a comment\n\ntimezone  =  'UTC'": false} {
+		if got := digest(text) != digest(usual); got != differs {
+			t.Errorf("%q differs from %q: %t, want %t", text, usual, got, differs)
+		}
+	}
+}

@@ -8,11 +8,13 @@ import (
 	"strings"
 )
 
-// memberFiles has the texts of pg_hba.conf, pg_ident.conf and postgresql.auto.conf.
-type memberFiles struct{ rules, names, system string }
+// memberFiles has the texts of pg_hba.conf, pg_ident.conf, postgresql.auto.conf and postgresql.conf.
+type memberFiles struct{ rules, names, system, main string }
 
-// filesDigest returns two words, which differ between members if their access rules do, or their values of ALTER SYSTEM. It ignores
-// comments, spacing and supd's own lines. The declared rules count only if they were edited, because members load them in turn.
+// filesDigest returns three words, which differ between members if their access rules do, their values of ALTER SYSTEM, or their
+// postgresql.conf. It ignores comments, spacing and supd's own lines.
+//
+// The declared rules count only if they were edited, because members load them in turn.
 func filesDigest(files memberFiles, access []string) string {
 	rules := files.rules + "\n"
 	if len(access) > 0 {
@@ -34,7 +36,7 @@ func filesDigest(files memberFiles, access []string) string {
 	for _, line := range significantLines(files.system) {
 		settings[nameIn(line)] = line
 	}
-	return checksum(lines) + " " + checksum(slices.Sorted(maps.Values(settings)))
+	return checksum(lines) + " " + checksum(slices.Sorted(maps.Values(settings))) + " " + checksum(significantLines(files.main))
 }
 
 // significantLines returns the lines that are neither empty nor comments, with single spaces.

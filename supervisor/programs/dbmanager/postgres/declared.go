@@ -37,6 +37,7 @@ const (
 
 // The files in the data directory.
 const (
+	mainConf = "postgresql.conf"
 	autoConf = "postgresql.auto.conf"
 	// lastGoodConf has the settings of the last start that has succeeded. No server includes it.
 	lastGoodConf = "supd-settings.conf"

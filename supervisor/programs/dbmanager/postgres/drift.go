@@ -35,12 +35,13 @@ func (m *member) reportFiles(ctx context.Context) error {
 	namesFile, namesFileErr := manager.ReadText(m.Path("ident_file"))
 	names, namesErr := manager.ReadText(namesFile)
 	system, systemErr := manager.ReadText(m.dataPath(autoConf))
-	if err := errors.Join(declaredErr, rulesErr, namesFileErr, namesErr, systemErr); err != nil {
+	main, mainErr := manager.ReadText(m.dataPath(mainConf))
+	if err := errors.Join(declaredErr, rulesErr, namesFileErr, namesErr, systemErr, mainErr); err != nil {
 		return err
 	}
 
 	previous := m.files.seen
-	m.files.seen = filesDigest(memberFiles{rules: rules, names: names, system: system}, declared.Access)
+	m.files.seen = filesDigest(memberFiles{rules: rules, names: names, system: system, main: main}, declared.Access)
 	if previous != "" && previous != m.files.seen {
 		return nil
 	}
