@@ -68,6 +68,9 @@ func (t *tx) apply() *spec.Error {
 	if err := t.entry.Cmd.apply(t); err != nil {
 		return err
 	}
+	if traits := t.entry.Cmd.traits(); traits.HidesData {
+		t.holdOwnBackups(NamespaceOf(t.entry.Cmd), traits.Set)
+	}
 	t.settleRetainedMoves()
 	t.settleHolders()
 	return nil

@@ -40,7 +40,7 @@ func (t *tx) holdBackupsAfterLoss(s *Set, m *Member) {
 }
 
 // replacesData reports whether a member that has just been started gets other volumes than those that held its data. m is its record
-// from before that start.
+// from before that start. For a definition that hides data, see Traits.HidesData.
 func (t *tx) replacesData(s *Set, m *Member) bool {
 	switch {
 	case m.Fresh:
@@ -49,13 +49,7 @@ func (t *tx) replacesData(s *Set, m *Member) bool {
 		hadData := func(earlier *Set) bool { return earlier.Formed && len(earlier.Spec.Volumes) > 0 }
 		return m.VolumesState == VolumesNew && m.Ordinal == s.Start() && slices.ContainsFunc(t.deletedNamesakes(s), hadData)
 	}
-
-	// A renamed volume is one that the definition drops, together with one that it adds.
-	before := t.ShapeOf(s, m.Revision).Volumes
-	after := t.ShapeOf(s, t.Member(m.Namespace, m.Set, m.Ordinal).Revision).Volumes
-	dropsOne := slices.ContainsFunc(before, func(vs spec.VolumeSpec) bool { return !hasVolume(after, vs.Name) })
-	addsOne := slices.ContainsFunc(after, func(vs spec.VolumeSpec) bool { return !hasVolume(before, vs.Name) })
-	return s.Formed && dropsOne && addsOne
+	return false
 }
 
 // deletedNamesakes returns the deleted sets with the name of s whose definitions are still kept.

@@ -339,6 +339,9 @@ var addedFields = []addedField{
 	{"FollowRevision ifUnreadySince", droppable},
 	{"DropMember mayReturn", droppable},
 	{"Report members.seen.awaitsRestore", droppable},
+	{"PutSet hidesData", required},
+	{"UndoRollout hidesData", required},
+	{"Undelete hidesData", required},
 }
 
 // orFirst raises l to the Level of the first release, which every node has even if it has registered none.

@@ -40,10 +40,15 @@ type PutSet struct {
 	IfAbsent bool `json:"ifAbsent,omitempty"`
 	// Restore says what the entry does about the set's restore.
 	Restore spec.RestoreAction `json:"restore,omitempty"`
+	// HidesData is as in Traits.
+	HidesData bool `json:"hidesData,omitempty"`
 }
 
 func (c *PutSet) traits() Traits {
-	return Traits{Kind: "PutSet", WhenFrozen: refusedIf(c.Restore == spec.ReplaceData), Scope: WithinSets, Set: c.Name, Redefines: true}
+	return Traits{
+		Kind: "PutSet", WhenFrozen: refusedIf(c.Restore == spec.ReplaceData), Scope: WithinSets,
+		Set: c.Name, Redefines: true, HidesData: c.HidesData,
+	}
 }
 
 // apply creates or changes a set. c.Restore says whether the entry also begins or abandons a restore from an archive. An ordinary

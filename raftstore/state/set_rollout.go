@@ -284,12 +284,14 @@ type UndoRollout struct {
 	Message      string `json:"message,omitempty"`
 	// UID seeds the uids of volumes that the revision names and that no longer exist.
 	UID string `json:"uid,omitempty"`
+	// HidesData is as in Traits.
+	HidesData bool `json:"hidesData,omitempty"`
 }
 
 func (c *UndoRollout) traits() Traits {
 	return Traits{
 		Kind: "UndoRollout", WhenFrozen: refusedIf(c.Auto), Scope: ClusterWide,
-		Set: c.Name, Redefines: !c.Auto, AffectsRollout: true, Step: "the rollout will be rolled back",
+		Set: c.Name, Redefines: !c.Auto, HidesData: c.HidesData, AffectsRollout: true, Step: "the rollout will be rolled back",
 	}
 }
 

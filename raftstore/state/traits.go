@@ -13,6 +13,8 @@ type Traits struct {
 	// namespace apply. Set is the name in every command that can do so.
 	Redefines bool
 	Set       string
+	// HidesData means that the new definition cuts the set's members off from data, which a user has confirmed.
+	HidesData bool
 	// Object names what the command adds to its namespace, such as "service web". A redefined set needs none.
 	Object string
 	// AffectsRollout means that the command begins, pauses or reverses the restarts of a set's members.

@@ -195,12 +195,14 @@ type Undelete struct {
 	Name      string `json:"name"`
 	// UID selects among several deleted objects with this name. "" selects the most recent.
 	UID string `json:"uid,omitempty"`
+	// HidesData is as in Traits.
+	HidesData bool `json:"hidesData,omitempty"`
 }
 
 func (c *Undelete) traits() Traits {
 	return Traits{
 		Kind: "Undelete", WhenFrozen: Accepted, Scope: ClusterWide,
-		Set: c.Name, Redefines: c.Kind == spec.KindStatefulSet, Object: kindName(c.Kind) + " " + c.Name,
+		Set: c.Name, Redefines: c.Kind == spec.KindStatefulSet, HidesData: c.HidesData, Object: kindName(c.Kind) + " " + c.Name,
 	}
 }
 

@@ -56,13 +56,32 @@ func (s *Server) confirmCommand(w warningSink, r *http.Request, action string, c
 	return s.confirmChange(w, r, action, before, after, cmd)
 }
 
-// confirmChange is confirmRisks for a command that turns one View into another.
+// confirmChange is confirmRisks for a command that turns one View into another. If the command hides data, confirmChange marks it.
 func (s *Server) confirmChange(w warningSink, r *http.Request, action string, before, after *state.View, cmd state.Command) error {
 	risks, err := s.risksOf(before, after, cmd)
 	if err != nil {
 		return err
 	}
+	if slices.ContainsFunc(risks, hidesData) {
+		markAsHidingData(cmd)
+	}
 	return confirmRisks(w, r, action, risks)
+}
+
+func hidesData(risk api.Risk) bool {
+	return risk.Reason == api.RiskVolumeDropped || risk.Reason == api.RiskDataHidden
+}
+
+// markAsHidingData makes a command suspend the set's own backups, which would otherwise overwrite a copy of the hidden data.
+func markAsHidingData(cmd state.Command) {
+	switch c := cmd.(type) {
+	case *state.PutSet:
+		c.HidesData = true
+	case *state.UndoRollout:
+		c.HidesData = true
+	case *state.Undelete:
+		c.HidesData = true
+	}
 }
 
 func (s *Server) risksOf(before, after *state.View, cmd state.Command) ([]api.Risk, error) {

@@ -396,3 +396,32 @@ func TestPlansListRisks(t *testing.T) {
 		}
 	}
 }
+
+func TestHiddenDataSuspendsASetsOwnBackups(t *testing.T) {
+	t.Parallel()
+	set := plainSet()
+	set.Spec.Processes[0].Mounts = []spec.Mount{{Volume: "data", MountPath: "/srv/app"}}
+	set.Spec.Processes[0].Backups = []spec.Backup{{Name: "mirror", Command: []string{"/bin/mirror"}, Every: spec.Duration(time.Hour)}}
+
+	for name, c := range map[string]struct {
+		change func(l riskLab) riskRequest
+		isHeld bool
+	}{
+		"a new subPath": {func(l riskLab) riskRequest {
+			return l.applySet(set, withMounts(spec.Mount{Volume: "data", MountPath: "/srv/app", SubPath: "new"}))
+		}, true},
+		"another first ordinal": {func(l riskLab) riskRequest { return l.applySet(set, withFirstOrdinal(2)) }, true},
+		"a rollback that drops a volume": {func(l riskLab) riskRequest {
+			l.must(l.applySet(set, withVolumes("data", "log")))
+			return l.undo("web")
+		}, true},
+		"a harmless change": {func(l riskLab) riskRequest { return l.applySet(set, withVolumes("data", "log")) }, false},
+	} {
+		l := newRiskLab(t)
+		l.must(l.applySet(set))
+		l.must(confirmed("web", c.change(l)))
+		if b, _ := l.View().Backup(l.View().Set(spec.DefaultNS, "web"), "mirror"); b.AwaitsRequest != c.isHeld {
+			t.Errorf("after %s, the backup is suspended: %t, want %t", name, b.AwaitsRequest, c.isHeld)
+		}
+	}
+}

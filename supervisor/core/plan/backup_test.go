@@ -402,10 +402,13 @@ func TestABackupWaitsForAUserOnDataThatHasReplacedEarlierData(t *testing.T) {
 			apply(b, withBackup(""))
 		}, true},
 		"the volume is renamed": {func(b *fixture) {
-			apply(b, func(s *spec.StatefulSetSpec) {
+			renamed := b.definition(1, "a", func(s *spec.StatefulSetSpec) {
 				withBackup("")(s)
 				s.Volumes = []spec.VolumeSpec{{Name: "other"}}
 			})
+			renamed.HidesData = true
+			b.do(renamed)
+			b.converge()
 		}, true},
 		"the set is recreated with its volume": {func(b *fixture) {
 			remove(b)

@@ -71,6 +71,9 @@ func (im Images) Program(image string) *spec.ProgramSpec {
 
 // earlier returns the definition and the template that wrote the set's data.
 func (im Images) earlier() (*spec.StatefulSetSpec, *spec.Template) {
+	if im.old != nil {
+		return &im.old.Spec, &im.revision.Template
+	}
 	return preview.EarlierDefinition(im.view, im.set.Metadata.Namespace, im.set.Metadata.Name)
 }
 
