@@ -63,7 +63,8 @@ func stuck(p Part, s Observed) (obs state.Observation, next time.Time, ok bool) 
 		default:
 			obs.Reason = spec.ReasonSlowShutdown
 			obs.Message = fmt.Sprintf("process %s has not exited within %s. It is still saving its data, has failed to save it, or hangs. "+
-				"supd kills it after %s, which loses the writes since its last snapshot", r.Process, spec.DefaultStopTimeout, timeout)
+				"supd kills it after %s, which loses the writes since its last snapshot. To repeat a failed save, run on node %s: kill -TERM %d",
+				r.Process, spec.DefaultStopTimeout, timeout, m.Node, r.PID)
 			return obs, next, true
 		}
 	}

@@ -1142,7 +1142,7 @@ var reasons = []Reason{
 		spec.ReasonSlowShutdown,
 		lasting,
 		"SlowShutdown: Redis and Valkey save their data when they stop, and keep running if that fails",
-		"wait if the log shows a save in progress. If the save has failed, correct the cause, and send the server the command SHUTDOWN or another SIGTERM. " +
+		"wait if the log shows a save in progress. If the save has failed, correct the cause, and send the server another SIGTERM with the command in the member's message. " +
 			"To have the server killed sooner, apply a shorter stop.timeout",
 		"supctl logs {member}",
 	},
