@@ -53,8 +53,8 @@ func (m *Member) HasOtherFile(other *Member, kind ComparedFile) bool {
 	return int(kind) < min(len(own), len(theirs)) && own[kind] != theirs[kind]
 }
 
-// sortsWorseThan reports whether m's libraries disagree with the databases' indexes, while those of the primary agree.
-func (m *Member) sortsWorseThan(primary *Member) bool {
+// SortsWorseThan reports whether m's libraries disagree with the databases' indexes, while those of the primary agree.
+func (m *Member) SortsWorseThan(primary *Member) bool {
 	return m.SortsDifferently() && !primary.SortsDifferently()
 }
 
@@ -66,7 +66,7 @@ func (m *Member) DiffersFrom(primary *Member) bool {
 			return true
 		}
 	}
-	return m.sortsWorseThan(primary)
+	return m.SortsWorseThan(primary)
 }
 
 // HandoverLoss describes the harm that a planned change of primary is certain to do. It is zero if there is none.
@@ -115,7 +115,7 @@ func (v *View) LossOfHandover(s *Set, a Assessment, to *int) (loss HandoverLoss)
 // promotionLoss returns the harm that m would do in the place of the primary. Files count only between members of one revision,
 // because a rollout may bring other files on purpose.
 func promotionLoss(m, primary *Member) HandoverLoss {
-	if m.sortsWorseThan(primary) {
+	if m.SortsWorseThan(primary) {
 		return HandoverLoss{
 			What: "node " + m.Node + " sorts text differently than the indexes do, so with " + m.Name() +
 				" as the primary, queries could miss rows and unique indexes could admit duplicates until you rebuild the indexes",

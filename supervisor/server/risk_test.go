@@ -88,6 +88,18 @@ var riskCases = append([]riskCase{
 		}
 		return withApp("/var/lib/mysql/app"), func() { l.must(withApp("/var/lib/mysql-app")) }
 	}},
+	{"a volume replaces a database's hostPath", api.RiskDataHidden, "in the node's directory /srv/db", func(l riskLab) (riskRequest, func()) {
+		l.must(l.applySet(postgresOnHost()))
+		renamedMount := withMounts(spec.Mount{Volume: "other", HostPath: "/srv/db", MountPath: "/var/lib/postgresql/data"})
+		return l.applySet(postgresSet()), func() { l.must(l.applySet(postgresOnHost(), renamedMount)) }
+	}},
+	{"a database on a hostPath gets another node", api.RiskDataHidden, "its database stays there in /srv/db", func(l riskLab) (riskRequest, func()) {
+		inZone := func(zone string) riskRequest {
+			return l.applySet(postgresOnHost(), func(s *spec.StatefulSetSpec) { s.Placement.NodeSelector = map[string]string{"zone": zone} })
+		}
+		l.must(inZone("a"))
+		return inZone("b"), func() { l.must(l.applySet(postgresOnHost())) }
+	}},
 	{"the first ordinal passes all members", api.RiskDataHidden, "no member would have the data in data-web-0, data-web-1", func(l riskLab) (riskRequest, func()) {
 		l.must(l.applySet(plainSet()))
 		return l.applySet(plainSet(), withFirstOrdinal(2)), func() { l.must(l.applySet(plainSet(), withFirstOrdinal(1))) }
@@ -205,6 +217,12 @@ var riskCases = append([]riskCase{
 func volumelessPostgres() *spec.StatefulSet {
 	set := postgresSet()
 	set.Spec.Volumes, set.Spec.Processes[0].Mounts = nil, nil
+	return set
+}
+
+func postgresOnHost() *spec.StatefulSet {
+	set := volumelessPostgres()
+	set.Spec.Processes[0].Mounts = []spec.Mount{{Volume: "host", HostPath: "/srv/db", MountPath: "/var/lib/postgresql/data"}}
 	return set
 }
 

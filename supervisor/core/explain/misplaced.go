@@ -24,6 +24,12 @@ func misplacedReason(v *state.View, s *state.Set, m *state.Member) (reason, why 
 	return spec.ReasonMisplaced, why
 }
 
+// LeavesAtRestart reports whether a started member will move to another node when it restarts, because its placement has changed.
+func LeavesAtRestart(v *state.View, s *state.Set, m *state.Member) bool {
+	reason, _ := misplacedReason(v, s, m)
+	return reason == spec.ReasonMisplaced && m.Epoch != 0
+}
+
 // PlacementWarnings names the members on nodes that the set's definition no longer allows, or warns that the definition
 // allows no node at all.
 func PlacementWarnings(v *state.View, ns, name string) []string {

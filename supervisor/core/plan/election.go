@@ -2,6 +2,7 @@ package plan
 
 import (
 	"cmp"
+	"reflect"
 	"slices"
 	"time"
 
@@ -336,6 +337,9 @@ func (p *planner) restartsInRole(w *setPlan, r *state.Replication, last, replica
 	if !isUnrequestedChange || !p.lastIsComing(w, last) || failsToStart(last) || p.reached(r.Since.Add(state.UsualReboot)) {
 		return false
 	}
+	if p.rollsOutFiles(w, replica) && !replica.SortsWorseThan(last) {
+		return false
+	}
 	if last.Stopping() {
 		isRestart := last.Why == state.WhyRollout || last.Why == state.WhyRestart
 		return isRestart && replica.DiffersFrom(last)
@@ -344,6 +348,14 @@ func (p *planner) restartsInRole(w *setPlan, r *state.Replication, last, replica
 	// A start clears the last primary's report. It may have got the replica's files with its new revision, so its next report decides.
 	isUndecided := len(replica.FileDigests()) > 0 && len(last.FileDigests()) == 0
 	return isUndecided || replica.DiffersFrom(last)
+}
+
+// rollsOutFiles reports whether a rollout in progress has given a replica other files from the definition, such as a pg_hba.conf. The
+// replica then differs on purpose. The primary is about to get the same files, so waiting for it would only pause writes.
+func (p *planner) rollsOutFiles(w *setPlan, replica *state.Member) bool {
+	ns, name := w.set.Meta.Namespace, w.set.Meta.Name
+	was, is := p.view.Revision(ns, name, w.set.Current), p.view.Revision(ns, name, replica.Revision)
+	return was != nil && is != nil && !reflect.DeepEqual(was.Template.Processes[0].Files, is.Template.Processes[0].Files)
 }
 
 // keepsRoleThroughRestart reports whether the last primary gets its role back, although it was stopped so that a replica could take

@@ -7,6 +7,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/api"
+	"supd/supervisor/core/explain"
 	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/human"
@@ -43,7 +44,7 @@ func dataRisks(before, after *state.View, set *state.Set) []api.Risk {
 	if len(risks) > 0 && c.revertsFailedRevision(after) {
 		risks = nil
 	}
-	return slices.Concat(risks, c.unkeptData(after), c.skippedLeaves())
+	return slices.Concat(risks, c.unkeptData(after), c.leftHostPath(after), c.skippedLeaves())
 }
 
 func directoriesOf(v *state.View, ns, name string) map[string][]string {
@@ -85,7 +86,7 @@ func (c relayout) risk(reason api.RiskReason, harm, safeWay string) api.Risk {
 // hiddenData returns the risks of members that start without data that stays on their disks.
 func (c relayout) hiddenData() []api.Risk {
 	if len(c.data) == 0 {
-		return nil
+		return c.changedDirectories() // a database may be on a hostPath
 	}
 	return slices.Concat(c.droppedVolumes(), c.shiftedOrdinals(), c.changedImageMode(), c.changedDirectories())
 }
@@ -174,6 +175,27 @@ func (c relayout) unkeptData(after *state.View) []api.Risk {
 		}
 	}
 	return nil
+}
+
+// leftHostPath covers a new placement of a database that is on a hostPath. No volume ties its member to the node.
+func (c relayout) leftHostPath(after *state.View) (risks []api.Risk) {
+	ns, name := c.set.Meta.Namespace, c.set.Meta.Name
+	old := c.before.Set(ns, name)
+	if old == nil {
+		return nil
+	}
+
+	for _, m := range c.before.SetMembers(ns, name) {
+		if !c.set.Wants(m.Ordinal) || !explain.LeavesAtRestart(after, c.set, m) || explain.LeavesAtRestart(c.before, old, m) {
+			continue
+		}
+		if dir, isKnown := builtin.DataDirectory(&old.Spec, 0); isKnown && dir.HostPath != "" {
+			risks = append(risks, c.risk(api.RiskDataHidden,
+				fmt.Sprintf("%s would leave node %s at its next restart, but its database stays there in %s", m.Name(), m.Node, dir.HostPath),
+				"Keep a placement that allows that node"))
+		}
+	}
+	return risks
 }
 
 // skippedLeaves covers a set that is created with fewer members than the deleted one whose volumes it reuses. An afterLeave

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"supd/raftstore/state"
 	"supd/supervisor/api"
 	"supd/supervisor/programs/builtin"
 	"supd/supervisor/spec"
@@ -24,7 +25,9 @@ func (c relayout) changedDirectories() (risks []api.Risk) {
 	}
 	for i := range c.from.template.Processes {
 		next := successorOf(c.from.template.Processes, c.to.template.Processes, i)
-		risks = append(risks, c.hiddenImageData(i, next)...)
+		if len(c.data[spec.ImageDataVolume]) > 0 {
+			risks = append(risks, c.hiddenImageData(i, next)...)
+		}
 		if next >= 0 {
 			risks = append(risks, c.changedDirectoriesOf(i, next)...)
 		}
@@ -49,7 +52,8 @@ func (c relayout) changedDirectoriesOf(i, next int) (risks []api.Risk) {
 	// A server's settings show where its data is, so its mounts may change as long as that directory stays the same.
 	was, wasKnown := builtin.DataDirectory(c.from.definition, i)
 	is, isKnown := builtin.DataDirectory(c.to.definition, next)
-	isDecided := wasKnown && isKnown && c.keepsData(was.Volume)
+	hasData := c.keepsData(was.Volume) || (was.HostPath != "" && c.hasRun())
+	isDecided := wasKnown && isKnown && hasData
 	if isDecided && !sameDirectory(was, is) {
 		risks = append(risks, c.risk(api.RiskDataHidden,
 			fmt.Sprintf("process %s has its database in %s, but would use %s instead", old.Name, describeDirectory(was), c.describeAfter(is)),
@@ -96,6 +100,11 @@ func (c relayout) mountsInDatabase(was, is spec.Mount, old, now spec.Process) (r
 		}
 	}
 	return risks
+}
+
+// hasRun reports whether a member of the set has been started.
+func (c relayout) hasRun() bool {
+	return slices.ContainsFunc(c.before.SetMembers(c.set.Meta.Namespace, c.set.Meta.Name), func(m *state.Member) bool { return m.Epoch != 0 })
 }
 
 // keepsData reports whether a volume has data and stays in the definition. droppedVolumes covers the others.
@@ -151,10 +160,16 @@ func directoryAt(mounts []spec.Mount, at string) (spec.Mount, bool) {
 func subdirectoryOf(m spec.Mount) string { return path.Join("/", cmp.Or(m.SubPath, m.SubPathExpr)) }
 
 func sameDirectory(a, b spec.Mount) bool {
+	if a.HostPath != "" && b.HostPath != "" { // the name of such a mount means nothing
+		return describeDirectory(a) == describeDirectory(b)
+	}
 	return a.Volume == b.Volume && a.HostPath == b.HostPath && subdirectoryOf(a) == subdirectoryOf(b)
 }
 
 func describeDirectory(m spec.Mount) string {
+	if m.HostPath != "" {
+		return "the node's directory " + path.Join(m.HostPath, subdirectoryOf(m))
+	}
 	if below := subdirectoryOf(m)[1:]; below != "" {
 		return "the directory " + below + " of volume " + m.Volume
 	}
@@ -162,7 +177,7 @@ func describeDirectory(m spec.Mount) string {
 }
 
 func (c relayout) describeAfter(m spec.Mount) string {
-	if m.HostPath != "" || !definesVolume(c.to.definition, m.Volume) {
+	if m.HostPath == "" && !definesVolume(c.to.definition, m.Volume) {
 		return "a directory outside the volumes"
 	}
 	return describeDirectory(m)

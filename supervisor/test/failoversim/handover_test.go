@@ -112,6 +112,34 @@ func TestAPrimaryThatNoReplicaEqualsKeepsItsRoleThroughARestart(t *testing.T) {
 	}
 }
 
+func TestARolloutOfNewFilesSwitchesOver(t *testing.T) {
+	t.Parallel()
+	w := formed(t, databaseKinds["PostgreSQL"])
+	next := w.set().Spec.Clone()
+	next.Processes[0].Files = []spec.File{{Path: "/etc/hba.conf", Content: "host all all all reject"}}
+	template, problems := spec.Resolve(next, nil)
+	if problems = spec.Errors(problems); len(problems) > 0 {
+		t.Fatal(problems)
+	}
+	w.must(t, &state.PutSet{Namespace: ns, Name: name, Spec: next, Template: template, Rules: state.RulesNow})
+
+	reportFiles := func() { // each member reports the rules of its revision
+		for ordinal := range 3 {
+			if db := w.hostOf(ordinal).database(); db != nil && w.member(ordinal).Revision == w.set().Revision {
+				differences["access rules"](db)
+			} else if db != nil {
+				makeEqual(db)
+			}
+		}
+	}
+	w.until(t, "the primary stops", func() bool { reportFiles(); return w.member(0).Stopping() })
+	w.until(t, "the election has begun", func() bool { reportFiles(); return w.record().Primary == nil })
+	w.until(t, "the set has a primary", func() bool { reportFiles(); return w.record().Primary != nil })
+	if w.record().Primary.Ordinal == 0 {
+		t.Error("the election waited for the former primary, want a replica")
+	}
+}
+
 // termEnds has the ways in which the term of the primary db-0 can end.
 var termEnds = map[string]func(*testing.T, *world){
 	"drain":    func(t *testing.T, w *world) { t.Helper(); w.must(t, &state.DrainNode{Name: w.hostOf(0).name}) },
