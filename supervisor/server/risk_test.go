@@ -135,6 +135,11 @@ var riskCases = append([]riskCase{
 		second.Metadata.Name = "second"
 		return l.applySet(postgresSet()), func() { l.must(l.applySet(second)) }
 	}},
+	{"a Redis that ran as a cache gains a volume", api.RiskDataNotKept, "restarts web-0", func(l riskLab) (riskRequest, func()) {
+		set := serverSet("redis", "/data")
+		l.must(l.applySet(set, withVolumes(), withMounts()), l.applySet(set, withVolumes(), withMounts(), withVariable("TZ", "UTC")))
+		return l.applySet(set), func() { l.must(l.applySet(set, withVariable("PROGRAM_EPHEMERAL_DATA", "true"))) }
+	}},
 	{"a database without a volume gets a new variable", api.RiskDataNotKept, "restarts web-0", func(l riskLab) (riskRequest, func()) {
 		l.putWithoutChecks(volumelessPostgres())
 		return l.applySet(volumelessPostgres(), withVariable("TZ", "UTC")),

@@ -167,7 +167,7 @@ func (c relayout) unkeptData(after *state.View) []api.Risk {
 
 	for i := range c.from.definition.Processes {
 		next := successorOf(c.from.definition.Processes, c.to.definition.Processes, i)
-		if next >= 0 && builtin.LacksVolume(c.from.definition, i) && !builtin.IsDisposable(c.to.definition.Processes[next].Exec) {
+		if next >= 0 && c.needsUnkeptData(i, next) {
 			return []api.Risk{c.risk(api.RiskDataNotKept,
 				"the running database has no volume, so this change would delete its data when it restarts "+
 					human.ShortList(xslices.Map(restarted, (*state.Member).Name)),
@@ -175,6 +175,19 @@ func (c relayout) unkeptData(after *state.View) []api.Risk {
 		}
 	}
 	return nil
+}
+
+// needsUnkeptData reports whether a process has data outside any volume, and its successor does not treat that data as disposable.
+// A Redis may be a cache without saying so, but not if it gains a volume.
+func (c relayout) needsUnkeptData(i, next int) bool {
+	if builtin.IsDisposable(c.from.definition.Processes[i].Exec) || builtin.IsDisposable(c.to.definition.Processes[next].Exec) {
+		return false
+	}
+
+	was, wasKnown := builtin.DataDirectory(c.from.definition, i)
+	is, _ := builtin.DataDirectory(c.to.definition, next)
+	gainsVolume := len(c.from.definition.Volumes) == 0 && wasKnown && was.Volume == "" && definesVolume(c.to.definition, is.Volume)
+	return gainsVolume || builtin.LacksVolume(c.from.definition, i)
 }
 
 // leftHostPath covers a new placement of a database that is on a hostPath. No volume ties its member to the node.

@@ -8,7 +8,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// differences has the ways in which a replica can differ from a primary that reports the files "a b".
+// differences has the ways in which a replica can differ from a primary that reports the files "a b d".
 var differences = map[string]func(*database){
 	"access rules":    func(db *database) { db.notices = state.FilesNotice + " c b d\n" },
 	"ALTER SYSTEM":    func(db *database) { db.notices = state.FilesNotice + " a c d\n" },
@@ -135,7 +135,7 @@ func TestARolloutOfNewFilesSwitchesOver(t *testing.T) {
 	w.until(t, "the primary stops", func() bool { reportFiles(); return w.member(0).Stopping() })
 	w.until(t, "the election has begun", func() bool { reportFiles(); return w.record().Primary == nil })
 	w.until(t, "the set has a primary", func() bool { reportFiles(); return w.record().Primary != nil })
-	if w.record().Primary.Ordinal == 0 {
+	if w.view().PrimaryOf(w.set()).Ordinal == 0 {
 		t.Error("the election waited for the former primary, want a replica")
 	}
 }
