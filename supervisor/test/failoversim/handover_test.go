@@ -115,6 +115,11 @@ func TestAPrimaryThatNoReplicaEqualsKeepsItsRoleThroughARestart(t *testing.T) {
 func TestARolloutOfNewFilesSwitchesOver(t *testing.T) {
 	t.Parallel()
 	w := formed(t, databaseKinds["PostgreSQL"])
+	for ordinal := range 3 {
+		makeEqual(w.hostOf(ordinal).database())
+	}
+	w.wait(t, 3*time.Second)
+
 	next := w.set().Spec.Clone()
 	next.Processes[0].Files = []spec.File{{Path: "/etc/hba.conf", Content: "host all all all reject"}}
 	template, problems := spec.Resolve(next, nil)
@@ -123,18 +128,19 @@ func TestARolloutOfNewFilesSwitchesOver(t *testing.T) {
 	}
 	w.must(t, &state.PutSet{Namespace: ns, Name: name, Spec: next, Template: template, Rules: state.RulesNow})
 
-	reportFiles := func() { // each member reports the rules of its revision
-		for ordinal := range 3 {
-			if db := w.hostOf(ordinal).database(); db != nil && w.member(ordinal).Revision == w.set().Revision {
+	reportNewRules := func() {
+		for _, ordinal := range []int{1, 2} {
+			if db := w.hostOf(ordinal).database(); db != nil {
 				differences["access rules"](db)
-			} else if db != nil {
-				makeEqual(db)
 			}
 		}
 	}
-	w.until(t, "the primary stops", func() bool { reportFiles(); return w.member(0).Stopping() })
-	w.until(t, "the election has begun", func() bool { reportFiles(); return w.record().Primary == nil })
-	w.until(t, "the set has a primary", func() bool { reportFiles(); return w.record().Primary != nil })
+	w.until(t, "the primary stops", func() bool { reportNewRules(); return w.member(0).Stopping() })
+	if !w.member(1).DiffersFrom(w.member(0)) || !w.member(2).DiffersFrom(w.member(0)) {
+		t.Fatalf("a replica has not reported its new rules: %s", w.describe())
+	}
+	w.until(t, "the election has begun", func() bool { return w.record().Primary == nil })
+	w.until(t, "the set has a primary", func() bool { return w.record().Primary != nil })
 	if w.view().PrimaryOf(w.set()).Ordinal == 0 {
 		t.Error("the election waited for the former primary, want a replica")
 	}
